@@ -96,6 +96,22 @@ for (const slots of [1, 3]) {
     }));
 }
 
+test('FLUSHALL in a transaction empties all databases at its position', () =>
+  withPipeline(1, async (send) => {
+    await send(...RESET, 'SELECT 1', ...RESET, 'SELECT 0');
+    const replies = await exec(
+      send,
+      'INCR n',
+      'FLUSHALL',
+      'DBSIZE',
+      'SELECT 1',
+      'INCR n',
+      'KEYS *',
+      'FT._LIST',
+    );
+    assert.deepEqual(replies, [1, 'OK', 0, 'OK', 1, ['n'], []]);
+  }));
+
 test('a transaction whose WATCH fails changes no index', () =>
   withPipeline(1, async (send) => {
     await send(...RESET, 'WATCH n', 'INCR n');

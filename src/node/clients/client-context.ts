@@ -89,9 +89,11 @@ export class ClientContext implements ClientContextView {
    * connection may use. In a named table, it is only that table.
    */
   get flushAllTables(): readonly TableInfo[] {
-    const { currentTable } = this;
-    if (currentTable === undefined) return [];
-    if (databaseNumber(currentTable) === undefined) return [currentTable];
+    return this.currentTable === undefined ? [] : this.flushAllTablesFrom(this.currentTable);
+  }
+
+  flushAllTablesFrom(selected: TableInfo): readonly TableInfo[] {
+    if (databaseNumber(selected) === undefined) return [selected];
     const { tables } = this.deps.topology().topology;
     return tables.filter((table) => databaseNumber(table) !== undefined && this.mayUse(table));
   }

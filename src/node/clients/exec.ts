@@ -52,7 +52,12 @@ export async function execTransaction(session: ExecSession, queued: QueuedTransa
     hasEffects ||= command.ordering?.isReadOnly !== true;
   }
 
-  const batch = commands.filter(isInBatch);
+  const batch: DistTxnCommand[] = [];
+  for (const command of commands.filter(isInBatch)) {
+    const { request } = command;
+    batch.push(command);
+    for (const table of queued.otherTables?.get(request) ?? []) batch.push({ request, table });
+  }
   const outcome = await runBatch(session, queued, batch);
   if (outcome.kind === 'rejected' && outcome.reason === 'watchConflict') return NULL_ARRAY;
   if (outcome.kind !== 'done' || outcome.replies.length < batch.length) {
@@ -65,7 +70,10 @@ export async function execTransaction(session: ExecSession, queued: QueuedTransa
 
   let next = 0;
   for (const [at, command] of commands.entries()) {
-    if (isInBatch(command)) replies[at] = outcome.replies[next++]!;
+    if (isInBatch(command)) {
+      replies[at] = outcome.replies[next]!;
+      next += 1 + (queued.otherTables?.get(command.request)?.length ?? 0);
+    }
     if (replies[at] !== undefined) continue;
     const reply = await run(command);
     replies[at] = reply;

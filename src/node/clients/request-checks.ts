@@ -350,6 +350,10 @@ function addToTransaction(client: CheckedClient, request: Request): Reply {
   const resolved = resolveScript(client, request);
   const table = effectiveTable(client);
   if (isLocal(resolved.spec)) return transaction.queue(resolved, undefined, table);
+  if (table !== undefined && resolved.spec.routing === 'databases' && client.slots.allowsCrossSlot) {
+    const others = context.flushAllTablesFrom(table).filter(({ tableId }) => tableId !== table.tableId);
+    if (others.length > 0) return transaction.queueInTables(resolved, table, others);
+  }
   const target = table === undefined ? context.noTableError : client.slots.transactionTarget(table, resolved);
   return transaction.queue(resolved, target, table);
 }

@@ -54,6 +54,8 @@ export interface QueuedTransaction {
    */
   readonly groupIds: ReadonlySet<number | typeof MULTIPLE_SLOTS>;
   readonly watched: readonly Watched[];
+  /** For each FLUSHALL, the tables that it covers in addition to its own. */
+  readonly otherTables: ReadonlyMap<Request, readonly TableInfo[]> | undefined;
 }
 
 /** Used in place of a group id when a command's keys may be in several slots. */
@@ -62,6 +64,7 @@ export const MULTIPLE_SLOTS = 'several';
 export class Transaction {
   private requests: Request[] | undefined;
   private tables: (TableInfo | undefined)[] = [];
+  private otherTables: Map<Request, readonly TableInfo[]> | undefined;
   /** The table chosen by the last queued SELECT. */
   selected: TableInfo | undefined;
   groupIds = new Set<number | typeof MULTIPLE_SLOTS>();
@@ -134,6 +137,13 @@ export class Transaction {
     return this.queue(request, undefined, table);
   }
 
+  /** Queues a command that also runs in other tables. */
+  queueInTables(request: Request, table: TableInfo, others: readonly TableInfo[]): Reply {
+    this.otherTables ??= new Map();
+    this.otherTables.set(request, others);
+    return this.queue(request, MULTIPLE_SLOTS, table);
+  }
+
   /**
    * Queues a command. `target` is the Raft group of its keys, undefined if it has no keys, or the error that
    * excludes it from the transaction.
@@ -193,12 +203,12 @@ export class Transaction {
 
   /** Ends the transaction for EXEC, and returns either the commands to run or an error reply. */
   takeForExec(): QueuedTransaction | Reply {
-    const { requests, tables, groupIds, isAborted, watchFailed, watched } = this;
+    const { requests, tables, groupIds, isAborted, watchFailed, watched, otherTables } = this;
     // As in Redis, keys stay watched after this error and after the corresponding error of DISCARD.
     if (requests === undefined) return error('ERR EXEC without MULTI');
     this.end();
     if (isCrossSlot({ groupIds, watched }) && !this.allowsCrossSlot()) return CROSS_SLOT;
-    return isAborted || watchFailed ? ABORTED : { requests, tables, groupIds, watched };
+    return isAborted || watchFailed ? ABORTED : { requests, tables, groupIds, watched, otherTables };
   }
 
   discard(): Reply {
@@ -210,6 +220,7 @@ export class Transaction {
   end(): void {
     this.requests = undefined;
     this.tables = [];
+    this.otherTables = undefined;
     this.selected = undefined;
     this.groupIds = new Set();
     this.bytes = 0;
