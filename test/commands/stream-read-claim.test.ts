@@ -37,7 +37,7 @@ test('CLAIM takes released entries immediately, and has no effect when reading t
     xreadgroup group g d count 1 claim 60000 streams x > => [("x", [["2-0", ["f", "v"], :1700000000000, :1]])]`);
 });
 
-test('CLAIM limits a wait to the minimum idle time, but not to less than a second', () => {
+test('CLAIM does not shorten a wait', () => {
   const timeouts = [
     'block 0',
     'block 0 claim 5000',
@@ -47,7 +47,13 @@ test('CLAIM limits a wait to the minimum idle time, but not to less than a secon
   ].map((options) =>
     groupReadBlockingSpec.timeoutMs(splitArgs(`xreadgroup group g c ${options} streams x >`)),
   );
-  assert.deepEqual(timeouts, [Number.POSITIVE_INFINITY, 5000, 200, 1000, undefined]);
+  assert.deepEqual(timeouts, [
+    Number.POSITIVE_INFINITY,
+    Number.POSITIVE_INFINITY,
+    200,
+    Number.POSITIVE_INFINITY,
+    undefined,
+  ]);
 });
 
 test('below feature level 7, a script gets a syntax error for any use of CLAIM', () => {

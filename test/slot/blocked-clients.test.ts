@@ -50,6 +50,7 @@ class BlockedClientsHarness {
       },
       {
         env: this.clock.env(1).env,
+        clock: { nowMs: () => 0 },
         descriptor: { groupId: 1, tableId: 0, slot: 0, memberId: 1, voters: [1] },
         wake: () => {
           this.isWoken = true;

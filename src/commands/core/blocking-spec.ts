@@ -27,6 +27,13 @@ export interface BlockingSpec {
    * type.
    */
   availableCount(view: View, args: Args, key: Buffer): number;
+  /** For a command that can take over the elements that other clients have left idle. */
+  readonly claims?: {
+    /** Returns undefined if this call claims nothing. */
+    minIdleMs(args: Args): number | undefined;
+    /** Returns negative infinity if `key` has no such element. */
+    longestIdleMs(view: View, args: Args, key: Buffer, nowMs: number): number;
+  };
   /**
    * Returns whether the call would do anything now. By default, a call is ready if any of its keys exists.
    */

@@ -112,11 +112,14 @@ const waiting = {
       keys: blocking?.keys?.(argv) ?? keys,
       queue: blocking?.queueName(argv) ?? '',
       popCount: blocking?.consumeCount(argv) ?? 0,
+      minIdleMs: blocking?.claims?.minIdleMs(argv),
       isRead: isRead(spec),
     };
   },
   availableCount: (view: View, argv: Args, key: Buffer) =>
     (resolveCommand(argv) as Request).spec.blocking?.availableCount(view, argv, key) ?? 0,
+  longestIdleMs: (view: View, argv: Args, key: Buffer, nowMs: number) =>
+    (resolveCommand(argv) as Request).spec.blocking!.claims!.longestIdleMs(view, argv, key, nowMs),
   emptyReply: NULL_ARRAY,
   isEmptyReply: ({ kind }: Reply) => kind === 'null',
 };

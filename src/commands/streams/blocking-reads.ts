@@ -4,6 +4,7 @@
  * Every XREAD client receives each new entry, whereas the consumers of a group compete for entries. If a
  * group or its stream is deleted, its blocked consumers are woken, because they would otherwise wait forever.
  */
+
 import type { Reply } from '../../resp/reply.js';
 import type { Stream, View } from '../../slot/model/txn.js';
 import { isKeyword } from '../core/arguments.js';
@@ -11,13 +12,12 @@ import type { BlockingSpec, RelativeArgs } from '../core/blocking-spec.js';
 import type { Args } from '../core/key-specs.js';
 import { findGroup } from './group-rows.js';
 import { ID_MAX, idArgument, type StreamId } from './id.js';
+import { findIdleEntries } from './idle-entries.js';
 import { parseReadOptions, type ReadOptions } from './read-options.js';
 import { entriesBetween, idBeforeLastEntry } from './storage-format.js';
 
 /** A reader without COUNT consumes all available entries. */
 const UNLIMITED_COUNT = 2 ** 40;
-/** The lower bound for a wait that CLAIM shortens, which keeps a retrying client from spinning. */
-const CLAIM_WAIT_MS_MIN = 1000;
 
 /**
  * Resolves the ID `$` to the stream's current last ID, so that the client receives exactly the entries added
@@ -92,16 +92,11 @@ function readsOnlyNew({ after }: ReadOptions): boolean {
 /**
  * Describes how XREADGROUP waits. Each group has its own wait queue. A missing group reports an infinite
  * number of available entries, which wakes all of its consumers so that they get an error.
- *
- * Only new entries wake a consumer. With CLAIM, the wait therefore ends after the minimum idle time, so that
- * the consumer's next call finds the entries that have become idle.
  */
 export const groupReadBlockingSpec: BlockingSpec = {
   timeoutMs(args) {
     const options = parseReadOptions(args, 'xreadgroup');
-    const { blockMs, minIdleMs } = options;
-    if (blockMs === undefined || !readsOnlyNew(options)) return undefined;
-    return minIdleMs === undefined ? blockMs : Math.min(blockMs, Math.max(minIdleMs, CLAIM_WAIT_MS_MIN));
+    return readsOnlyNew(options) ? options.blockMs : undefined;
   },
   queueName: (args) => `group ${parseReadOptions(args, 'xreadgroup').group!.name.toString('latin1')}`,
   consumeCount: (args) => Math.min(UNLIMITED_COUNT, parseReadOptions(args, 'xreadgroup').count),
@@ -109,6 +104,19 @@ export const groupReadBlockingSpec: BlockingSpec = {
     const stream = view.get(key)?.kind === 'stream' ? view.stream(key) : undefined;
     const group = stream && findGroup(stream, parseReadOptions(args, 'xreadgroup').group!.name);
     return group === undefined ? Number.POSITIVE_INFINITY : countAfter(stream!, group.lastId);
+  },
+  claims: {
+    minIdleMs: (args) => parseReadOptions(args, 'xreadgroup').minIdleMs,
+    longestIdleMs(view, args, key, nowMs) {
+      const query = {
+        group: parseReadOptions(args, 'xreadgroup').group!.name,
+        minIdleMs: 0,
+        count: 1,
+        nowMs,
+      };
+      const [oldest] = view.get(key)?.kind === 'stream' ? findIdleEntries(view.stream(key), query) : [];
+      return oldest?.idleMs ?? Number.NEGATIVE_INFINITY;
+    },
   },
   // The command always runs, even without new entries, because it registers the consumer with its group.
   isReady: () => true,

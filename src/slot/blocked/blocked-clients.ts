@@ -28,6 +28,7 @@ import type { Argv, BlockingRules, BlockingTarget } from '../model/state-machine
 import { PageFault, type View } from '../model/txn.js';
 import type { Outcome, SlotRequest } from '../requests/request.js';
 import type { ServedSlot } from '../requests/served-slot.js';
+import { IdleWakeups } from './idle-wakeups.js';
 import { type WaitQueue, WaitQueues } from './wait-queue.js';
 
 /** Maximum number of blocked clients. Further clients are rejected. */
@@ -115,13 +116,26 @@ export class BlockedClients<R> {
   private readonly woken = new Set<BlockedClient<R>>();
   private timer: Timer | undefined;
   private arrivals = 0;
+  private readonly idleWakeups: IdleWakeups<BlockedClient<R>>;
 
   constructor(
     private readonly blockingRules: BlockingRules<R>,
-    private readonly slot: Pick<ServedSlot<R>, 'env' | 'descriptor' | 'shouldYield' | 'wake' | 'wakeLast'>,
+    private readonly slot: Pick<ServedSlot<R>, 'env' | 'descriptor' | 'shouldYield' | 'wake' | 'wakeLast'> & {
+      readonly clock: { nowMs(): number };
+    },
     private readonly admission: BlockedClientsDeps<R>,
     private readonly notifier: BlockedClientNotifier,
-  ) {}
+  ) {
+    this.idleWakeups = new IdleWakeups({
+      env: slot.env,
+      longestIdleMs: ({ argv }, key) =>
+        blockingRules.longestIdleMs!(admission.view(), argv, key, slot.clock.nowMs()),
+      wake: (client, waitQueue) => {
+        this.wakeUp(client, waitQueue);
+        client.isNotified = notifier.wakeClient(slot.descriptor.groupId, client);
+      },
+    });
+  }
 
   /**
    * Handles a blocking request, whether it is new or was resent after a wakeup. Registers the client and runs
@@ -153,6 +167,7 @@ export class BlockedClients<R> {
     const view = this.admission.view();
     const woken: BlockedClient<R>[] = [];
     for (const waitQueue of this.queues.takeChanged()) {
+      this.idleWakeups.onKeyChanged(waitQueue);
       if (!this.mayWake(woken) || !this.serveQueue(waitQueue, view, woken))
         this.queues.touch(waitQueue.keyName);
     }
@@ -198,6 +213,7 @@ export class BlockedClients<R> {
     this.clients.clear();
     this.queues.clear();
     this.woken.clear();
+    this.idleWakeups.clear();
     this.timer?.cancel();
     this.timer = undefined;
     for (const from of nodes) this.notifier.wakeAllClients(this.slot.descriptor.groupId, from);
@@ -333,6 +349,8 @@ export class BlockedClients<R> {
     this.reserve(client, undefined);
     if (client.needsRecheck) this.recheck(client.queues);
     client.needsRecheck = false;
+    if (client.target.minIdleMs !== undefined)
+      for (const waitQueue of client.queues) this.idleWakeups.checkSoon(waitQueue);
   }
 
   private recheck(queues: readonly WaitQueue<BlockedClient<R>>[]): void {

@@ -76,6 +76,8 @@ export interface BlockingTarget {
    * leaves the elements available to other clients.
    */
   readonly popCount: number;
+  /** If set, the command also claims elements that other clients have left idle for this long. */
+  readonly minIdleMs?: number | undefined;
   /** True if the command changes nothing, so that its reply as a read is final. */
   readonly isRead: boolean;
 }
@@ -84,6 +86,8 @@ export interface BlockingRules<R> {
   targetOf(argv: Argv): BlockingTarget;
   /** Returns how many elements at `key` are available to the command. */
   availableCount(view: View, argv: Argv, key: Buffer): number;
+  /** Required for targets with `minIdleMs`. Returns negative infinity if no element can be claimed at any time. */
+  longestIdleMs?(view: View, argv: Argv, key: Buffer, nowMs: number): number;
   /** The reply of a command that found no element. */
   readonly emptyReply: R;
   isEmptyReply(reply: R): boolean;
