@@ -34,6 +34,11 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
   ],
   'production-checklist': ['deploy/operations.long'],
   runbook: [
+    'alerts/drain.long',
+    'alerts/network.long',
+    'alerts/outage.long',
+    'alerts/replicas.long',
+    'alerts/single-node.long',
     'cluster/corruption-sample.long',
     'cluster/full-disk.long',
     'cluster/memory.long',
