@@ -40,8 +40,8 @@ export interface SearchTable {
   requireOption(name: string): void;
   /** Runs a single-key command as if the client had sent it. */
   execute(argv: Args): Promise<Reply>;
-  /** Returns true if the user's ACL rules cover every key with this prefix. */
-  mayAccessPrefix(prefix: string, access: 'read' | 'write'): boolean;
+  /** Returns true if the user's ACL rules allow the command on every key with these prefixes. */
+  mayAccessPrefixes(command: Args, prefixes: readonly string[], access: 'read' | 'write'): boolean;
 }
 
 export interface MergedResult extends QueryResult {
@@ -59,6 +59,8 @@ export class Coordinator {
   constructor(
     readonly table: SearchTable,
     private readonly catalogs: Map<number, Catalog>,
+    /** The client's command. Absent for the node's own requests, to which no ACL rules apply. */
+    private readonly command?: Args,
   ) {}
 
   async readCatalog(): Promise<Catalog> {
@@ -100,8 +102,12 @@ export class Coordinator {
     return index;
   }
 
-  checkAccess({ prefixes }: Pick<IndexDefinition, 'prefixes'>, access: 'read' | 'write'): void {
-    if (!prefixes.every((prefix) => this.table.mayAccessPrefix(prefix, access)))
+  mayAccess({ prefixes }: Pick<IndexDefinition, 'prefixes'>, access: 'read' | 'write'): boolean {
+    return this.command === undefined || this.table.mayAccessPrefixes(this.command, prefixes, access);
+  }
+
+  checkAccess(index: Pick<IndexDefinition, 'prefixes'>, access: 'read' | 'write'): void {
+    if (!this.mayAccess(index, access))
       throw new CommandError('NOPERM User does not have the required permissions to query the index');
   }
 

@@ -54,7 +54,8 @@ export class SearchService {
   open(table: SearchTable): TableSearch {
     const coordinator = new Coordinator(table, this.catalogs);
     return {
-      execute: async (name, args) => this.handlers[name](coordinator, new ArgumentReader(args)),
+      execute: async (name, args) =>
+        this.handlers[name](new Coordinator(table, this.catalogs, args), new ArgumentReader(args)),
       waitForBackfill: (name) => waitForBackfill(coordinator, toLatin1(name), TIMEOUT_MS_MAX),
       indexedKeys: async (requests) => {
         const { indexes } = await coordinator.readCatalog();

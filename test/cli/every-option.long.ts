@@ -59,6 +59,7 @@ const ADMIN_LINES: readonly Line[] = [
   ['table limit orders --size 500mb --policy allkeys-lru', /524288000 bytes.*allkeys-lru/],
   ['table share-password on', /require the password of table default/],
   ['table password orders --password-file PASSWORD --drop-old', /new password set/],
+  ['table share-password on', /require the password of table default/],
   ['table password orders --password-prompt', /requires a terminal/],
   ['table drop orders --yes', /orders dropped/],
   ['user drop default', /user "default" does not exist/],

@@ -114,9 +114,9 @@ export function standalonePubSubClient(push: (message: Reply) => void = () => {}
   const pubsub = new PubSub(new VirtualClock().env(1).env, { send: () => false }, node);
   return new PubSubClient(
     { ...node, pubsub, view: { clients: { find: () => undefined } } },
-    { protocol: 2, requests: 0, requestsInFlight: 0, push },
+    { protocol: 2, requests: 0, requestsInFlight: 0, push, closeAfterReplies: () => {} },
     () => ({ name: 'session', enableTracking: () => {}, afterPendingRequests: (run) => run() }),
-    () => false,
+    { isByRange: () => false, mayObserve: () => true },
   );
 }
 

@@ -83,6 +83,32 @@ test('aliases, errors and FLUSHDB behave as client libraries expect', () =>
     assert.deepEqual(await run('FT.SEARCH docs *'), [0]);
   }));
 
+test('one ACL selector must allow both a search command and all keys of the index', () =>
+  withClient(async (run, pipeline) => {
+    await pipeline('HSET d:1 c x', 'HSET x:1 c x');
+    await pipeline(
+      'FT.CREATE d PREFIX 1 d: SCHEMA c TAG',
+      'FT.CREATE x PREFIX 1 x: SCHEMA c TAG',
+      'FT.CREATE both PREFIX 2 d: x: SCHEMA c TAG',
+    );
+    assert.equal(await run('ACL SETUSER mixed on nopass %R~x:* +@search (~d:* ~x:* +exists)'), 'OK');
+    assert.equal(await run('ACL SETUSER split on nopass ~x:* +@search (~d:* +ft.search)'), 'OK');
+    await run('AUTH mixed any');
+    for (const line of [
+      'FT.SEARCH d *',
+      'FT.AGGREGATE d *',
+      'FT.TAGVALS d c',
+      'FT.INFO d',
+      'FT.DROPINDEX x DD',
+    ])
+      assert.match(String(await run(line)), /^NOPERM/, line);
+    assert.deepEqual(await run('FT._LIST'), ['x']);
+    await run('AUTH split any');
+    assert.deepEqual(await run('FT.SEARCH d * NOCONTENT'), [1, 'd:1']);
+    for (const line of ['FT.SEARCH both *', 'FT.DROPINDEX d'])
+      assert.match(String(await run(line)), /^NOPERM/, line);
+  }));
+
 test('a user can use an index only if its ACL rules cover all of the keys', () =>
   withClient(async (run, pipeline) => {
     await pipeline('HSET public:1 c x', 'HSET secret:1 c x');

@@ -68,9 +68,18 @@ export class Permissions {
     return this.selectors.some((selector) => selector.mayUseChannel(channel, isPattern));
   }
 
-  /** Returns true if one rule covers every key that starts with the prefix. Search commands require this. */
-  mayAccessPrefix(prefix: string, access: 'read' | 'write'): boolean {
-    return this.selectors.some((selector) => selector.coversPrefix(prefix, access));
+  /**
+   * Returns true if one selector allows both the call and every key that starts with one of the prefixes.
+   * Search commands require this. Write access includes read access, because a query finds the keys.
+   */
+  mayAccessPrefixes(call: Call, prefixes: readonly string[], access: 'read' | 'write'): boolean {
+    return this.selectors.some(
+      (selector) =>
+        selector.findViolation(call) === undefined &&
+        prefixes.every(
+          (prefix) => selector.coversPrefix(prefix, 'read') && selector.coversPrefix(prefix, access),
+        ),
+    );
   }
 
   private commandDenial({ name }: CommandSpec): Denial {

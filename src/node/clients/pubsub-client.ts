@@ -21,7 +21,7 @@ import { LOADING, STARTING } from '../routing/error-replies.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import type { Subscription } from '../stats/client-info.js';
 import type { SessionDeps } from './session-deps.js';
-import { ClientTracking, type TrackingDeps } from './tracking.js';
+import { ClientTracking, type TrackingContext, type TrackingDeps } from './tracking.js';
 import { valueOrPromise } from './value-or-promise.js';
 
 const NO_TOPICS: ReadonlySet<Topic> = new Set();
@@ -40,12 +40,15 @@ export class PubSubClient implements PubSubView, Subscriber {
 
   constructor(
     private readonly deps: Pick<SessionDeps, 'pubsub' | 'topology' | 'loading'> & TrackingDeps,
-    private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requests' | 'requestsInFlight'>,
+    private readonly connection: Pick<
+      Connection,
+      'protocol' | 'push' | 'requests' | 'requestsInFlight' | 'closeAfterReplies'
+    >,
     private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
-    isByRange: () => boolean,
+    private readonly context: TrackingContext,
   ) {
     const pubsub = (): PubSub => this.requirePubSub('client tracking');
-    this.tracking = new ClientTracking(deps, connection, queue, pubsub, isByRange);
+    this.tracking = new ClientTracking(deps, connection, queue, pubsub, context);
   }
 
   get isSubscribed(): boolean {
@@ -85,6 +88,15 @@ export class PubSubClient implements PubSubView, Subscriber {
     // it.
     this.connection.push(message, isOwn || this.connection.requests === this.lastSubscribeRequest);
     return true;
+  }
+
+  mayObserve(database: number | undefined): boolean {
+    return this.context.mayObserve(database);
+  }
+
+  /** As in Redis, a closed connection is how a subscriber learns that it has missed messages. */
+  onMessagesLost(): void {
+    this.connection.closeAfterReplies();
   }
 
   subscribe(kind: ChannelKind, names: readonly Buffer[]): Reply | Promise<Reply> {

@@ -65,7 +65,7 @@ export class ClientSession implements Session, RequestHandler {
   name = '';
   libName = '';
   libVersion = '';
-  allowFollowerRead = false;
+  allowFollowerRead: boolean;
   readonly context: ClientContext;
   readonly replies = new ReplyMode();
   readonly transaction: Transaction;
@@ -86,7 +86,9 @@ export class ClientSession implements Session, RequestHandler {
     readonly deps: SessionDeps,
     readonly connection: Connection,
     readonly port: Port,
+    readonly isReplicaPort = false,
   ) {
+    this.allowFollowerRead = isReplicaPort;
     this.connectedAtMs = deps.view.clients.env.cachedMonotonicMs();
     this.transaction = new Transaction(
       () => this.slots.allowsCrossSlot,
@@ -97,7 +99,7 @@ export class ClientSession implements Session, RequestHandler {
       connection.authenticated = this.authenticated;
     };
     this.context = new ClientContext(deps, onPermissionsChanged);
-    this.pubsub = new PubSubClient(deps, connection, () => this.queue, this.context.isByRange);
+    this.pubsub = new PubSubClient(deps, connection, () => this.queue, this.context);
     onPermissionsChanged();
     deps.view.clients.add(this);
   }
@@ -323,8 +325,10 @@ export class ClientSession implements Session, RequestHandler {
       user: context.user,
       topology: () => deps.topology(),
       execute: (argv) => this.table.execute(argv),
-      mayAccessPrefix: (prefix, access) =>
-        deps.users.get(context.user)?.permissions.mayAccessPrefix(prefix, access) !== false,
+      mayAccessPrefixes: (command, prefixes, access) => {
+        const permissions = deps.users.get(context.user)?.permissions;
+        return permissions?.mayAccessPrefixes(resolveCommand(command) as Request, prefixes, access) !== false;
+      },
     });
     return deps.search.open(table);
   }
@@ -343,7 +347,7 @@ export class ClientSession implements Session, RequestHandler {
 
   reset(): void {
     this.name = '';
-    this.allowFollowerRead = false;
+    this.allowFollowerRead = this.isReplicaPort;
     this.pubsub.close();
     this.transaction.end();
     this.connection.protocol = 2;

@@ -20,6 +20,7 @@ import type { Subscriber } from '../pubsub/subscriptions.js';
 import { toTopic } from '../pubsub/topic.js';
 import type { TrackingClient } from '../pubsub/tracking-table.js';
 import type { SessionQueue } from '../routing/session-queue.js';
+import type { ClientContext } from './client-context.js';
 import type { ClientRegistry } from './client-registry.js';
 import type { SessionDeps } from './session-deps.js';
 import { valueOrPromise } from './value-or-promise.js';
@@ -32,6 +33,8 @@ export interface TrackingDeps extends Pick<SessionDeps, 'nodeId'> {
   readonly view: { readonly clients: Pick<ClientRegistry, 'find'> };
 }
 
+export type TrackingContext = Pick<ClientContext, 'isByRange' | 'mayObserve'>;
+
 export class ClientTracking implements TrackingView, TrackingClient, Subscriber {
   state: TrackingState | undefined;
   /** The keys that the commands queued since MULTI will read. */
@@ -42,11 +45,7 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requestsInFlight'>,
     private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
     private readonly pubsub: () => PubSub,
-    /**
-     * Whether the connection's table is range-partitioned (sharded by key name rather than by hash), in which
-     * case key hashes do not indicate which keys share a slot (shard).
-     */
-    private readonly isByRange: () => boolean,
+    private readonly context: TrackingContext,
   ) {}
 
   enable(options: TrackingOptions): Reply | Promise<Reply> {
@@ -118,7 +117,7 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
 
   /** Returns whether the keys are in the same slot no matter how the table is split. */
   private shareSlot(names: readonly string[]): boolean {
-    const positions = this.isByRange() ? names : names.map((name) => hash14(fromKeyName(name)));
+    const positions = this.context.isByRange() ? names : names.map((name) => hash14(fromKeyName(name)));
     return positions.every((position) => position === positions[0]);
   }
 
@@ -128,6 +127,10 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
    */
   onMessage(): boolean {
     return false;
+  }
+
+  mayObserve(database: number | undefined): boolean {
+    return this.context.mayObserve(database);
   }
 
   invalidate(names: readonly string[] | undefined, writer = ''): void {

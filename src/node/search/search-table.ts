@@ -10,7 +10,7 @@ import { REROUTE_PAUSE_MS } from '../routing/reroute.js';
 import { type SessionQueue, sendToSlot } from '../routing/session-queue.js';
 import type { TopologyView } from '../topology/topology-view.js';
 
-export interface SearchClient extends Pick<SearchTable, 'tableId' | 'user' | 'mayAccessPrefix'> {
+export interface SearchClient extends Pick<SearchTable, 'tableId' | 'user' | 'mayAccessPrefixes'> {
   readonly queue: SessionQueue;
   topology(): TopologyView;
   execute(argv: Args): Promise<Reply>;
@@ -18,7 +18,7 @@ export interface SearchClient extends Pick<SearchTable, 'tableId' | 'user' | 'ma
 
 /** Resolves once the client's earlier requests have completed, so that the command sees their writes. */
 export async function openSearchTable(client: SearchClient): Promise<SearchTable> {
-  const { queue, tableId, user, execute, mayAccessPrefix } = client;
+  const { queue, tableId, user, execute, mayAccessPrefixes } = client;
   const requireLevel = (feature: string, level: number): void => {
     if (client.topology().featureLevel < level)
       throw new CommandError(`ERR ${feature} needs feature level ${level}; upgrade all nodes first`);
@@ -51,5 +51,5 @@ export async function openSearchTable(client: SearchClient): Promise<SearchTable
     }
   };
   const requireOption = (name: string): void => requireLevel(name, SKIP_INITIAL_SCAN_LEVEL);
-  return { tableId, env, user, send, execute, requireOption, mayAccessPrefix };
+  return { tableId, env, user, send, execute, requireOption, mayAccessPrefixes };
 }

@@ -119,9 +119,7 @@ async function deleteDocuments(coordinator: Coordinator, name: string): Promise<
 
 export async function list(coordinator: Coordinator): Promise<Reply> {
   const { indexes } = await coordinator.readCatalog();
-  const visible = indexes.filter(({ prefixes }) =>
-    prefixes.every((prefix) => coordinator.table.mayAccessPrefix(prefix, 'read')),
-  );
+  const visible = indexes.filter((index) => coordinator.mayAccess(index, 'read'));
   return { kind: 'set', items: visible.map(({ name }) => latin1(name)) };
 }
 
