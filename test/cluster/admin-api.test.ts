@@ -8,6 +8,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
+import { parseAddress } from '../../src/import-export/client/server-address.js';
+import { MasterMonitor } from '../../src/import-export/source/master-monitor.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { type Outcome, run } from '../../testkit/child.js';
 import { clusterForFile } from '../../testkit/fixtures.js';
@@ -96,6 +98,9 @@ test('INFO keyspace lists the tables that the connection can select, and named t
     assert.deepEqual(others, [`db${table.tableId}:${size}`]);
   }
   assert.ok((await info('tables')).includes(`table_store:id=${table.tableId},${size}`));
+  const monitor = new MasterMonitor(parseAddress(`127.0.0.1:${cluster.respPort(1)}`));
+  context.after(() => monitor.close());
+  assert.deepEqual(await monitor.databases(), [0], 'an import does not take the table for a database');
 });
 
 test('the gRPC and HTTP health checks report a healthy cluster', async () => {

@@ -8,6 +8,9 @@ import { replyText } from '../client/reply-accessors.js';
 import type { Master } from './cluster-masters.js';
 import { ReplicationLag } from './replication-lag.js';
 
+/** The number of numbered databases in a Talus cluster. */
+const TALUS_DATABASES = 16;
+
 export class MasterMonitor {
   readonly lag = new ReplicationLag();
   private client: ReconnectingClient | undefined;
@@ -36,6 +39,9 @@ export class MasterMonitor {
     const counts = new Map<number, number>();
     for (const [, database, keys = 0] of keyspace.matchAll(/^db(\d+)[: _](?:.*?keys=(\d+))?/gm))
       counts.set(Number(database), (counts.get(Number(database)) ?? 0) + Number(keys));
+    // A Talus source also lists its named tables, under ids that are not database numbers in the target.
+    for (const [, id] of (await this.info('tables')).matchAll(/^table_[\w-]+:id=(\d+)/gm))
+      if (Number(id) >= TALUS_DATABASES) counts.delete(Number(id));
     return counts;
   }
 
