@@ -25,6 +25,7 @@ export interface ClusterOptions {
   readonly environment?: Readonly<Record<string, string>>;
   /** Turns off `TEST_SETTINGS`. */
   readonly useDefaultSettings?: boolean;
+  readonly withSentinelPorts?: boolean;
   readonly readyMsMax?: number;
   /** A directory that the caller owns. The cluster resumes from any data in it and does not remove it. */
   readonly directory?: string;
@@ -42,7 +43,15 @@ export interface Exit {
 /** Arguments for a default table whose keys and leaders are spread over all nodes. */
 export const SEVERAL_SLOTS = ['--slots', '16'] as const;
 /** The distance of each of a node's ports from its RESP port. `proxy` is left free for a peer proxy. */
-export const PORT_OFFSETS = { resp: 0, cluster: 100, peer: 200, proxy: 300, http: 400 } as const;
+export const PORT_OFFSETS = {
+  resp: 0,
+  cluster: 100,
+  peer: 200,
+  proxy: 300,
+  http: 400,
+  sentinel: 450,
+  replica: 550,
+} as const;
 const PM_PORT_OFFSET = 600;
 const READY_TIMEOUT_MS = 300_000;
 const STOP_TIMEOUT_MS = 30_000;
@@ -120,6 +129,10 @@ export class TalusCluster {
 
   respPort(node: number): number {
     return this.port + node - 1;
+  }
+
+  sentinelPort(node: number): number {
+    return this.respPort(node) + PORT_OFFSETS.sentinel;
   }
 
   httpPort(node: number): number {
@@ -256,6 +269,7 @@ export class TalusCluster {
   private spawnLauncher(): Child {
     const { port, pmPort, dataDir, nodes, options } = this;
     const args = ['start', '--port', `${port}`, '--pm-port', `${pmPort}`, '--data-dir', dataDir];
+    if (options.withSentinelPorts) args.push('--sentinel-port', `${this.sentinelPort(1)}`);
     this.output = '';
     this.launcher = this.spawn('launcher', [
       this.program,

@@ -79,6 +79,9 @@ export interface NodeInfo {
   readonly respPort: number;
   /** The client port that speaks the Redis Cluster protocol. */
   readonly clusterPort: number;
+  /** The ports for Sentinel clients. Absent if they are disabled. */
+  readonly sentinelPort?: number;
+  readonly replicaPort?: number;
   readonly httpPort: number;
   /** The port for admin and placement calls. Absent if the node does not run the built-in PM. */
   readonly managerPort?: number;

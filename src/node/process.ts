@@ -38,6 +38,9 @@ import { createNodeServices } from './admin/node-services.js';
 import { withProtectedMode } from './clients/auth/protected-mode.js';
 import { type ClientTls, fingerprintOf, startClientTls } from './clients/auth/tls.js';
 import { FailoverAnnouncer } from './clients/sentinel/failover-announcer.js';
+import { IsolationGuard } from './clients/sentinel/isolation-guard.js';
+import { SentinelPort } from './clients/sentinel/sentinel-port.js';
+import { SentinelSession } from './clients/sentinel/sentinel-session.js';
 import { ClientSession, type Port } from './clients/session.js';
 import { StartupSessionDeps } from './clients/startup-deps.js';
 import { type NodeConfig, toNodeSettings } from './config/config.js';
@@ -87,6 +90,8 @@ const DRAIN_POLL_MS = 50;
 const IDLE_WAIT_MS = 1000;
 /** Time beyond `request-timeout-ms` for the last commands to be replied to, and for clients to read the replies. */
 const LAST_REPLY_WAIT_MS = 1000;
+
+type Listener = Port | 'sentinel' | 'replica';
 
 /** The components of a node that the built-in placement manager (PM) uses. */
 export interface BuiltInManagerDeps {
@@ -185,6 +190,8 @@ class NodeProcess {
   private manager: Awaited<ReturnType<StartManager>> | undefined;
   private presence!: Presence;
   private announcer!: FailoverAnnouncer;
+  private isolationGuard!: IsolationGuard;
+  private readonly sentinelPort: SentinelPort;
   private activity!: ActivityReader;
   private readonly backups: BackupRetention;
   private readonly startedAtMs: number;
@@ -205,6 +212,7 @@ class NodeProcess {
     this.stopWatchingSecrets = watchSecretFiles(config, this.security, env);
     this.stopCertificateRenewal = startCertificateRenewal(config, env);
     this.backups = new BackupRetention(env, disk.files, config.backupLogDays);
+    this.sentinelPort = new SentinelPort(env, config, () => this.node);
     this.startedAtMs = env.monotonicMs();
   }
 
@@ -236,12 +244,7 @@ class NodeProcess {
     );
     this.clientTls = await startClientTls(config, env);
     const tls = this.clientTls?.current;
-    for (const [port, kind] of [
-      [this.ports.resp, 'plain'],
-      [this.ports.cluster, 'cluster'],
-    ] as const) {
-      this.servers.push(await this.listen(port, kind, tls));
-    }
+    await this.openClientPorts(tls);
     this.supervisor = this.connectToSupervisor();
     const lazyDeps = { node, placement: () => this.placement };
     this.presence = await Presence.start({ config, env, security: this.security, ...lazyDeps }, previousBoot);
@@ -269,8 +272,10 @@ class NodeProcess {
     const liveSettings = { ...settings, slot, snapshot, verify, router };
     this.node = await Node.open(this.createRuntime(), liveSettings, () => view, process.pid);
     this.sessionDeps.node = this.node;
-    this.announcer = new FailoverAnnouncer(env, this.node);
+    this.announcer = new FailoverAnnouncer(env, this.node, this.sentinelPort);
     this.announcer.start();
+    this.isolationGuard = new IsolationGuard(env, this.node, config);
+    this.isolationGuard.start();
     this.manager = await this.startManager?.(await this.managerDeps(tls));
     this.http = await this.startHttp(stats, disk);
     view.saves.startPeriodicSaves();
@@ -302,6 +307,7 @@ class NodeProcess {
     const { drainTimeoutMs, requestTimeoutMs } = this.config;
     await this.supervisor?.waitForOtherNodes(drainTimeoutMs + IDLE_WAIT_MS + requestTimeoutMs);
     this.announcer.close();
+    this.isolationGuard.close();
     this.node.view.saves.stopPeriodicSaves();
     await this.manager?.close();
     await this.node.close();
@@ -467,7 +473,18 @@ class NodeProcess {
     return transport;
   }
 
-  private async listen(port: number, kind: Port, tls: (() => TlsOptions) | undefined): Promise<RespServer> {
+  private async openClientPorts(tls: (() => TlsOptions) | undefined): Promise<void> {
+    for (const kind of ['plain', 'cluster', 'sentinel', 'replica'] as const) {
+      const port = this.ports[kind === 'plain' ? 'resp' : kind];
+      if (port !== undefined) this.servers.push(await this.listen(port, kind, tls));
+    }
+  }
+
+  private async listen(
+    port: number,
+    kind: Listener,
+    tls: (() => TlsOptions) | undefined,
+  ): Promise<RespServer> {
     const { config, env } = this;
     const { settings } = this.sessionDeps.view;
     const server = new RespServer({
@@ -493,11 +510,22 @@ class NodeProcess {
     return server;
   }
 
-  private openSession(connection: Connection, kind: Port): RequestHandler {
+  private createSession(connection: Connection, kind: Listener): RequestHandler {
+    if (kind === 'sentinel') return new SentinelSession(this.sentinelPort, connection);
     // `StartupSessionDeps` is a substitute for the node during startup. Sessions that start later use the
     // node directly.
-    const clientSession = new ClientSession(this.sessionDeps.node ?? this.sessionDeps, connection, kind);
-    const session = this.node?.router.tracer?.wrapSession(clientSession) ?? clientSession;
+    const deps = this.sessionDeps.node ?? this.sessionDeps;
+    const session = new ClientSession(
+      deps,
+      connection,
+      kind === 'replica' ? 'plain' : kind,
+      kind === 'replica',
+    );
+    return this.node?.router.tracer?.wrapSession(session) ?? session;
+  }
+
+  private openSession(connection: Connection, kind: Listener): RequestHandler {
+    const session = this.createSession(connection, kind);
     const isRemote = !isLoopback(connection.remoteAddress.replace(/:\d+$/, ''));
     return this.sessionDeps.view.settings.protectedMode && isRemote
       ? withProtectedMode(session, this.sessionDeps)

@@ -17,9 +17,11 @@ export async function requirePorts(config: NodeConfig): Promise<void> {
 /** Returns all ports that the node listens on, keyed by the name used for each in error messages. */
 export function namedPorts(config: NodeConfig): Readonly<Record<string, number>> {
   const { manager, managerPort, managerHttpPort = managerPort + 1 } = config;
-  const { resp, cluster, peer, http } = resolvePorts(config);
+  const { resp, cluster, peer, http, sentinel, replica } = resolvePorts(config);
   return {
     ...{ 'the RESP port': resp, 'the cluster port': cluster, 'the peer port': peer, 'the HTTP port': http },
+    ...(sentinel && { 'the Sentinel port': sentinel }),
+    ...(replica && { 'the replica port': replica }),
     ...(manager && {
       "the placement manager's gRPC port": managerPort,
       "the placement manager's HTTP port": managerHttpPort,

@@ -61,7 +61,7 @@ const ADVICE: readonly (readonly [names: string, advice: string])[] = [
     'cluster-config-file cluster-announce-* cluster-allow-* cluster-require-* cluster-replica-* cluster-slave-* cluster-migration-* cluster-link-* cluster-preferred-*',
     'not needed, because the placement manager maintains the cluster',
   ],
-  ['sentinel', 'not needed, because every node acts as a sentinel, with the master name default'],
+  ['sentinel', 'every node acts as a sentinel; set sentinel-port and sentinel-master-names'],
   ['tls-port', 'set resp-tls-cert-file and resp-tls-key-file, which enable TLS on port and cluster-port'],
   ['tls-cert-file', 'use resp-tls-cert-file; in Talus, tls-cert-file is for traffic between nodes'],
   ['tls-key-file', 'use resp-tls-key-file; in Talus, tls-key-file is for traffic between nodes'],

@@ -2,9 +2,11 @@
  * Client libraries that find their node through Sentinel, configured as in docs/guides/sentinel.md. Each
  * appends increasing numbers to its own list, so that lost and repeated writes both show.
  */
+import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as ioredis6 from 'ioredis';
 import * as ioredis5 from 'ioredis-5';
@@ -13,6 +15,7 @@ import * as redis6 from 'redis-6';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { Child } from '../../testkit/child.js';
 import { type DebianLibrary, reasonMissing } from '../../testkit/debian.js';
+import { eventually } from '../../testkit/wait.js';
 import { STOP_KEY, Worker } from './worker.js';
 
 interface Login {
@@ -158,3 +161,40 @@ export const SENTINEL_LIBRARIES: readonly SentinelLibrary[] = [
   program('phpredis', 'php-redis', 'php', 'sentinel_phpredis.php'),
   program('predis', 'php-predis', 'php', 'sentinel_predis.php'),
 ];
+
+/** One worker for each library that is installed. */
+export class SentinelWorkers {
+  private readonly workers: readonly SentinelWorker[];
+
+  constructor(
+    private readonly libraries: readonly SentinelLibrary[],
+    settings: SentinelSettings,
+  ) {
+    this.workers = libraries
+      .filter((library) => library.missing() === undefined)
+      .map((library) => library.start(settings));
+  }
+
+  /** Waits for more writes than could have been in flight. Workers that have crashed are left to `report`. */
+  async waitForWrites(): Promise<void> {
+    const targets = this.workers.map(({ acked }) => acked.length + 20);
+    const behind = () =>
+      this.workers.filter(({ acked, problem }, at) => problem === '' && acked.length <= targets[at]!);
+    const describe = () => `writes of ${behind().map(({ name, errors }) => `${name} (${errors.at(-1)})`)}`;
+    await eventually(describe, () => behind().length === 0);
+  }
+
+  /** Adds a subtest for each library. */
+  async report(context: TestContext): Promise<void> {
+    for (const { name, missing } of this.libraries)
+      await context.test(name, { skip: missing() ?? false }, (subtest) => {
+        const { problem, longestGapMs } = this.workers.find((worker) => worker.name === name)!;
+        assert.equal(problem, '');
+        subtest.diagnostic(`${name}: longest pause ${Math.round(longestGapMs)} ms`);
+      });
+  }
+
+  disconnect(): void {
+    for (const worker of this.workers) worker.dismiss();
+  }
+}

@@ -235,3 +235,15 @@ test('clients cannot publish +switch-master', async () => {
   assert.equal(await harness.connect().send('PUBLISH +switch-master forged', 'PUBLISH news real'), ':0|:1');
   assert.deepEqual(await events(), ['news real']);
 });
+
+test('a data port does not look like a sentinel to Redis Insight', async () => {
+  const harness = new SentinelHarness(DEFAULT);
+  for (const port of ['plain', 'cluster'] as const) {
+    const replies = await harness.ask(
+      harness.connect(port),
+      'CLIENT SETNAME redisinsight-common',
+      'SENTINEL MASTERS',
+    );
+    assert.match(replies, /^\+OK\|-ERR this is a data port/);
+  }
+});

@@ -263,11 +263,11 @@ class CheckedSession extends ClientSession {
   }
 }
 
-export class Client {
+export class Client<Handler = ClientSession> {
   constructor(
     readonly connection: Connection,
     readonly stream: FakeStream,
-    readonly session: ClientSession,
+    readonly session: Handler,
   ) {}
 
   /** Sends the lines as pipelined inline commands, and returns the replies with each CRLF replaced by `|`. */

@@ -67,7 +67,7 @@ export function localNodeNumbers(config: NodeConfig): readonly number[] {
 /** Returns the settings in which a node differs from node.yaml. */
 export function localNodeSettings(config: NodeConfig, number: number): Partial<NodeConfig> {
   const { port, advertiseHost, advertisePeerPort, host, machine } = config;
-  const { cluster, peer, http } = resolvePorts(config);
+  const { cluster, peer, http, sentinel, replica } = resolvePorts(config);
   const offset = number - 1;
   const settings = {
     name: localNodeName(config, number),
@@ -77,6 +77,8 @@ export function localNodeSettings(config: NodeConfig, number: number): Partial<N
     // `port` itself is the shared port.
     port: port + number,
     ...{ clusterPort: cluster + offset, peerPort: peer + offset, httpPort: http + offset },
+    ...(sentinel && { sentinelPort: sentinel + offset }),
+    ...(replica && { replicaPort: replica + offset }),
     ...(advertisePeerPort !== undefined && { advertisePeerPort: advertisePeerPort + offset }),
   };
   if (number === 1) return settings;

@@ -160,6 +160,7 @@ function isSameAddress(address: string, other: string): boolean {
 
 const PORT_VARIABLES = [
   'TALUS_CLUSTER_PORT',
+  'TALUS_REPLICA_PORT',
   'TALUS_PEER_PORT',
   'TALUS_HTTP_PORT',
   'TALUS_MANAGER_PORT',

@@ -65,6 +65,9 @@ const startSchema = z.object({
     .describe(
       "client (RESP) port of the first node; the other nodes use consecutive ports, and each node's Redis Cluster port is its client port + 100",
     ),
+  sentinelPort: port
+    .optional()
+    .describe('Sentinel port of the first node, for example 26379; the other nodes use consecutive ports'),
   pmPort: port
     .default(9300)
     .describe('gRPC port of the placement manager (PM); its HTTP port is this port + 1'),
@@ -216,6 +219,7 @@ function launchSettings(directory: string, config: StartConfig, isBuiltInPm: boo
     name,
     'data-dir': join(directory, name),
     port: config.port + i,
+    ...(config.sentinelPort && { 'sentinel-port': config.sentinelPort + i }),
     machine: simulatedHost(config, i),
     ...(isBuiltInPm && { ...managerPorts(config, i), ...pmSettings }),
   }));

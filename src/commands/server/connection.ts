@@ -68,7 +68,7 @@ function protocolArgument(bytes: Buffer): 2 | 3 {
   return version;
 }
 
-function parseHelloOptions(args: Args): HelloOptions {
+export function parseHelloOptions(args: Args): HelloOptions {
   const protocol = args[1] && protocolArgument(args[1]);
   let options: HelloOptions = { protocol, credentials: undefined, name: undefined };
   for (let at = 2; at < args.length; at++) {
@@ -93,7 +93,7 @@ function helloReply(session: Session): Reply {
     [bulk('proto'), integer(session.protocol)],
     [bulk('id'), integer(session.id)],
     [bulk('mode'), bulk(session.port === 'cluster' ? 'cluster' : 'standalone')],
-    [bulk('role'), bulk('master')],
+    [bulk('role'), bulk(session.isReplicaPort ? 'replica' : 'master')],
     [bulk('modules'), moduleList()],
   ]);
 }

@@ -15,7 +15,7 @@ export function runLocal(spec: LocalCommand, session: Session, args: Args): Repl
   }
 }
 
-function toErrorReply(thrown: unknown): Reply {
+export function toErrorReply(thrown: unknown): Reply {
   if (thrown instanceof CommandError) return error(thrown.message);
   throw thrown;
 }

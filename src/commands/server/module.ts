@@ -86,13 +86,17 @@ const moduleCommand: LocalCommand = {
 
 const role = {
   name: 'role',
-  summary: 'Returns the replication role, which is always master because every node accepts writes.',
+  summary: 'Returns the replication role, which is master except on the replica port.',
   since: '2.8.12',
   group: 'server',
   complexity: 'O(1)',
   arity: 1,
   ...flagsAndCategories(['admin', 'dangerous'], ['noscript', 'loading', 'stale', 'fast']),
-  local: () => array([bulk(Buffer.from('master')), integer(0), array([])]),
+  // Each slot has its own leader, so a replica has no single master to name.
+  local: ({ isReplicaPort }) =>
+    isReplicaPort
+      ? array([bulk('slave'), bulk('?'), integer(0), bulk('connected'), integer(0)])
+      : array([bulk('master'), integer(0), array([])]),
 } as const satisfies LocalCommand;
 
 export const moduleCommands = [moduleCommand, role] as const;

@@ -3,17 +3,30 @@
  * is a master that is named after the table. node/clients/sentinel/master-locator.ts chooses the node that is
  * reported as the master.
  *
- * No replicas are listed. Every node accepts writes and reports the role `master`, and clients reject a listed
- * replica that reports this role. Without replicas, they read from the master.
+ * The subcommands run on the data ports and on the Sentinel port (node/clients/sentinel/sentinel-session.ts).
  *
  * Some clients, such as Predis, read the fields of a reply by position, so the order of the fields matches
  * Redis.
  */
 import { array, bulk, EMPTY_ARRAY, error, map, NULL_ARRAY, type Reply, simple } from '../../resp/reply.js';
 import { flagsAndCategories } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
+import { type Args, CommandError, type CommandSpec, type LocalCommand } from '../core/command-spec.js';
 import { helpReply } from '../core/text-replies.js';
-import type { MasterView, SentinelNodeView, Session } from './session.js';
+import type { MasterView, SentinelNodeView, SentinelView, Session } from './session.js';
+
+/** The connection on which a subcommand runs. */
+export interface SentinelClient {
+  readonly sentinel: SentinelView;
+  /** The id of this node. */
+  readonly runId: string;
+  /** Returns the names that SENTINEL MASTERS lists. */
+  listedNames(): readonly string[];
+  /** Returns the addresses at which clients of this master can read from replicas. Absent if there are none. */
+  replicasOf?(master: SentinelNodeView): readonly SentinelNodeView[];
+  quit(): void;
+}
+
+type Handler = (client: SentinelClient, args: Args) => Reply | Promise<Reply>;
 
 const SHARED = {
   group: 'sentinel',
@@ -28,17 +41,50 @@ const NO_MASTER_KNOWN = error(
 );
 const NO_BYTES: Reply = { kind: 'raw', bytes: Buffer.alloc(0) };
 
-function subcommand(
-  name: string,
-  arity: number,
-  summary: string,
-  local: LocalCommand['local'],
-): LocalCommand {
-  return { ...SHARED, name: `sentinel|${name}`, arity, summary, local };
+const handlers = new Map<CommandSpec, Handler>();
+
+/** Returns the implementation of a SENTINEL subcommand, or undefined for any other command. */
+export function sentinelHandler(spec: CommandSpec): Handler | undefined {
+  return handlers.get(spec);
+}
+
+function subcommand(name: string, arity: number, summary: string, handler: Handler): LocalCommand {
+  const local: LocalCommand['local'] = (session, args) => handler(dataPortClient(session), args);
+  const spec = { ...SHARED, name: `sentinel|${name}`, arity, summary, local };
+  handlers.set(spec, handler);
+  return spec;
+}
+
+/** The data ports list no replicas, because clients that are configured for them expect no stale reads. */
+function dataPortClient(session: Session): SentinelClient {
+  const { sentinel, context } = session;
+  return {
+    sentinel,
+    get runId() {
+      return session.node.clusterNodeName;
+    },
+    listedNames: () => {
+      // Redis Insight refuses to browse a server that answers SENTINEL MASTERS. redis-py finds its master with
+      // the same command, so only the name of the connection tells them apart.
+      if (session.name.startsWith('redisinsight'))
+        throw new CommandError('ERR this is a data port; to add Talus as a sentinel, use its sentinel-port');
+      return sentinel.masterNames().filter((name) => context.isOperator || context.mayGrant(name));
+    },
+    quit: () => session.quit(),
+  };
+}
+
+/**
+ * Only a closed connection makes all clients ask the next node. Predis gives up after a null reply, and
+ * redis-rb after an error.
+ */
+function sendToNextNode(client: SentinelClient): Reply {
+  client.quit();
+  return NO_BYTES;
 }
 
 /** Returns the master name in `args`, and throws if there is no such table. */
-function requireMasterName({ sentinel }: Session, args: Args): string {
+function requireMasterName({ sentinel }: SentinelClient, args: Args): string {
   const name = args[2]!.toString();
   if (!sentinel.isLoading && !sentinel.masterNames().includes(name)) throw new CommandError(NO_SUCH_MASTER);
   return name;
@@ -56,14 +102,24 @@ function instanceFields(
   return { name, ip: node.host, port: node.port, runid: node.runId, flags };
 }
 
-function masterReply(name: string, { node, epoch, quorum }: MasterView, otherNodes: number): Reply {
+function masterReply(client: SentinelClient, name: string, { node, epoch, quorum }: MasterView): Reply {
   return fieldsReply({
     ...instanceFields(name, node, 'master'),
     'role-reported': 'master',
     'config-epoch': epoch,
-    'num-slaves': 0,
-    'num-other-sentinels': otherNodes,
+    'num-slaves': client.replicasOf?.(node).length ?? 0,
+    'num-other-sentinels': client.sentinel.otherNodes().length,
     quorum,
+  });
+}
+
+function replicaReply(replica: SentinelNodeView, master: SentinelNodeView): Reply {
+  return fieldsReply({
+    ...instanceFields(`${replica.host}:${replica.port}`, replica, 'slave'),
+    'role-reported': 'slave',
+    'master-link-status': 'ok',
+    'master-host': master.host,
+    'master-port': master.port,
   });
 }
 
@@ -76,39 +132,41 @@ const getMasterAddress = subcommand(
     const name = args[2]!.toString();
     if (!sentinel.isLoading && !sentinel.masterNames().includes(name)) return NULL_ARRAY;
     const master = await sentinel.findMaster(name);
-    if (master !== undefined) return array([bulk(master.node.host), bulk(String(master.node.port))]);
-    // Only a closed connection makes all clients ask the next node. Predis gives up after a null reply, and
-    // redis-rb after an error.
-    session.quit();
-    return NO_BYTES;
+    if (master === undefined) return sendToNextNode(session);
+    return array([bulk(master.node.host), bulk(String(master.node.port))]);
   },
 );
 
 const master = subcommand('master', 3, "Returns the state of a table's master.", async (session, args) => {
   const name = requireMasterName(session, args);
   const found = await session.sentinel.findMaster(name);
-  return found === undefined
-    ? NO_MASTER_KNOWN
-    : masterReply(name, found, session.sentinel.otherNodes().length);
+  return found === undefined ? NO_MASTER_KNOWN : masterReply(session, name, found);
 });
 
 const masters = subcommand(
   'masters',
   2,
   'Returns the master of each table that this node can reach.',
-  async ({ sentinel, context }) => {
-    const names = sentinel.masterNames().filter((name) => context.isOperator || context.mayGrant(name));
-    const found = await Promise.all(names.map((name) => sentinel.findMaster(name)));
-    const otherNodes = sentinel.otherNodes().length;
-    return array(found.flatMap((one, at) => (one ? [masterReply(names[at]!, one, otherNodes)] : [])));
+  async (session) => {
+    const names = session.listedNames();
+    const found = await Promise.all(names.map((name) => session.sentinel.findMaster(name)));
+    return array(found.flatMap((one, at) => (one ? [masterReply(session, names[at]!, one)] : [])));
   },
 );
 
 const replicas = ['replicas', 'slaves'].map((name) =>
-  subcommand(name, 3, 'Returns an empty list, because no node is a read-only replica.', (session, args) => {
-    requireMasterName(session, args);
-    return EMPTY_ARRAY;
-  }),
+  subcommand(
+    name,
+    3,
+    'Returns the replica ports of the nodes. Empty on a data port.',
+    async (session, args) => {
+      const masterName = requireMasterName(session, args);
+      if (session.replicasOf === undefined) return EMPTY_ARRAY;
+      const found = await session.sentinel.findMaster(masterName);
+      if (found === undefined) return sendToNextNode(session);
+      return array(session.replicasOf(found.node).map((replica) => replicaReply(replica, found.node)));
+    },
+  ),
 );
 
 const sentinels = subcommand('sentinels', 3, 'Returns the other nodes of the cluster.', (session, args) => {
@@ -121,7 +179,7 @@ const sentinels = subcommand('sentinels', 3, 'Returns the other nodes of the clu
   );
 });
 
-const myId = subcommand('myid', 2, "Returns this node's ID.", ({ node }) => bulk(node.clusterNodeName));
+const myId = subcommand('myid', 2, "Returns this node's ID.", ({ runId }) => bulk(runId));
 
 const checkQuorum = subcommand(
   'ckquorum',

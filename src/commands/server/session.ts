@@ -78,6 +78,8 @@ export interface Session {
    * looks like a Redis Cluster.
    */
   readonly port: 'plain' | 'cluster';
+  /** The replica port is a standalone port that reports the role of a replica, and implies READONLY. */
+  readonly isReplicaPort?: boolean;
   /** Set by READONLY. Reads are then served by this node's own replica, if it has one. */
   allowFollowerRead: boolean;
   /** Closes the connection after the pending replies have been sent. */
@@ -158,7 +160,7 @@ export interface NodeView extends NodeAdmin {
   config(): readonly (readonly [string, string])[];
   /** Returns the INFO sections for this client, in order. Each has a title and pairs of field and value. */
   info(
-    client: Pick<Session, 'port' | 'context' | 'tableLimit'>,
+    client: Pick<Session, 'port' | 'isReplicaPort' | 'context' | 'tableLimit'>,
   ): Promise<readonly (readonly [string, readonly (readonly [string, string])[]])[]>;
 }
 
@@ -214,7 +216,6 @@ export interface SentinelNodeView {
   /** 40 hex digits, the same as the node's id in CLUSTER NODES. */
   readonly runId: string;
   readonly host: string;
-  /** The standalone client port. */
   readonly port: number;
   /** Whether the node is reachable and not shutting down. */
   readonly isAvailable: boolean;

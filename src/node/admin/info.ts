@@ -59,7 +59,7 @@ async function buildSections(
     ...ifLoaded('Pool', poolSection),
     ['Persistence', persistenceSection(node, saves)],
     ['Stats', [...statsSection.section(node?.replicas.stats), ...pubSubFields(node)]],
-    ['Replication', replicationSection(node)],
+    ['Replication', replicationSection(node, client)],
     ...ifLoaded('Async', asyncSection),
     ['CPU', cpuSection(processStats)],
     ['Modules', modulesSection()],
@@ -227,9 +227,17 @@ function cpuSection(processStats: ProcessStats): Section {
   ];
 }
 
-function replicationSection(node: Node | undefined): Section {
+const MASTER_ROLE: Section = [['role', 'master']];
+const REPLICA_ROLE: Section = [
+  ['role', 'slave'],
+  ['master_link_status', 'up'],
+  ['master_sync_in_progress', '0'],
+  ['slave_read_only', '0'],
+];
+
+function replicationSection(node: Node | undefined, { isReplicaPort }: InfoClient): Section {
   return [
-    ['role', 'master'],
+    ...(isReplicaPort ? REPLICA_ROLE : MASTER_ROLE),
     // Replicas are not exposed to clients, which therefore need not look for any.
     ['connected_slaves', '0'],
     ['master_failover_state', 'no-failover'],

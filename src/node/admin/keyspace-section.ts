@@ -39,7 +39,7 @@ interface KeyCounts extends ExpirySample {
 
 type InfoField = readonly [field: string, value: string];
 
-export type InfoClient = Pick<Session, 'port' | 'context' | 'tableLimit'>;
+export type InfoClient = Pick<Session, 'port' | 'isReplicaPort' | 'context' | 'tableLimit'>;
 
 export class KeyspaceSection {
   /** Key counts of the slots that have no replica on this node, by Raft group id. */

@@ -129,7 +129,7 @@ const HASHES: Pick<NodeAdmin, 'randomHex' | 'sha1' | 'sha256'> = {
 /** Returns the settings that CONFIG GET shows. Secrets are excluded. */
 function configPairs(config: Readonly<Record<string, unknown>>, live: LiveSettings): [string, string][] {
   const visible = Object.entries(config).filter(
-    ([key, value]) => value !== undefined && key !== 'clusterToken',
+    ([key, value]) => value !== undefined && key !== 'clusterToken' && key !== 'sentinelPassword',
   );
   const pairs = visible.map(([key, value]): [string, string] => [toKebabCase(key), formatValue(value)]);
   if (config.host !== undefined) pairs.push(['bind', formatValue(config.host)]);

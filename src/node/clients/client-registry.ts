@@ -42,6 +42,10 @@ export class ClientRegistry implements ClientsView {
     this.monitors.remove(client.connection);
   }
 
+  get all(): Iterable<ClientInfo> {
+    return this.connected.values();
+  }
+
   find(id: number): ClientInfo | undefined {
     return this.connected.get(id);
   }

@@ -15,6 +15,7 @@ import { CHECKPOINT_DUE_FILL } from '../../slot/checkpoint/write-pressure.js';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '../../slot/snapshot/codec.js';
 import { VALUE_LOG_SETTINGS } from '../../storage/values/options.js';
 import { memoryDefaults } from './memory-defaults.js';
+import { sentinelSettings } from './sentinel-settings.js';
 import type { NodeSettings } from './settings.js';
 
 /** A host name, which may start with a wildcard label, or an IP address. */
@@ -65,6 +66,7 @@ export const nodeConfigSchema = z.object({
     .describe(
       'Port for Redis Cluster clients, which are redirected to the right node with MOVED. Defaults to port + 100.',
     ),
+  ...sentinelSettings,
   peerPort: port.optional().describe('Port for gRPC traffic between nodes. Defaults to port + 200.'),
   advertisePeerPort: port
     .optional()

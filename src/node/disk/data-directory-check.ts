@@ -28,15 +28,21 @@ export interface Ports {
   readonly cluster: number;
   readonly peer: number;
   readonly http: number;
+  readonly sentinel?: number;
+  readonly replica?: number;
 }
 
 /** Returns the node's ports. Ports that are not configured are derived from `port`. */
-export function resolvePorts({ port, clusterPort, peerPort, httpPort }: NodeConfig): Ports {
+export function resolvePorts(config: NodeConfig): Ports {
+  const { port, clusterPort, peerPort, httpPort, sentinelPort: sentinel } = config;
+  const replica = config.replicaPort ?? (sentinel && sentinel + 100);
   return {
     resp: port,
     cluster: clusterPort ?? port + 100,
     peer: peerPort ?? port + 200,
     http: httpPort ?? port + 400,
+    ...(sentinel && { sentinel }),
+    ...(replica && { replica }),
   };
 }
 
@@ -50,6 +56,8 @@ export function advertisedAddress(config: NodeConfig): NodeAddress {
     respPort: ports.resp,
     clusterPort: ports.cluster,
     httpPort: ports.http,
+    ...(ports.sentinel && { sentinelPort: ports.sentinel }),
+    ...(ports.replica && { replicaPort: ports.replica }),
     ...(config.manager && { managerPort: config.managerPort }),
     zone: config.zone,
     ...(config.machine === '' ? {} : { machine: config.machine }),

@@ -5,6 +5,7 @@
 import type { Args } from '../../commands/core/command-spec.js';
 import type { ChannelKind, TrackingView } from '../../commands/server/session.js';
 import type { Connection } from '../../resp/connection.js';
+import type { Port } from '../config/port.js';
 
 /** One subscription of a connection. */
 export interface Subscription {
@@ -15,6 +16,9 @@ export interface Subscription {
 /** The parts of a session that are visible to other sessions. */
 export interface ClientInfo {
   readonly connection: Connection;
+  readonly port: Port;
+  readonly isReplicaPort: boolean;
+  readonly allowFollowerRead: boolean;
   readonly name: string;
   readonly libName: string;
   readonly libVersion: string;
@@ -24,6 +28,7 @@ export interface ClientInfo {
   readonly context: {
     readonly user: string;
     readonly databaseId: number;
+    readonly currentTable: { readonly tableId: number } | undefined;
     readonly isUserDeleted: boolean;
     mayUseSubscriptions(subscriptions: readonly Subscription[]): boolean;
   };

@@ -109,6 +109,8 @@ export function isSameNode(node: NodeRecord, registration: Registration): boolea
     'clusterPort',
     'httpPort',
     'managerPort',
+    'sentinelPort',
+    'replicaPort',
     'zone',
     'machine',
   ] as const;

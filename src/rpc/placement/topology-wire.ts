@@ -79,7 +79,7 @@ export function decodeTopology(wire: WireTopology): Topology {
 export function encodeNode({ nodeId, boot, registeredEpoch = 0, ...address }: NodeInfo): WireNode {
   return {
     nodeId,
-    address: { machine: '', managerPort: 0, ...address },
+    address: { machine: '', managerPort: 0, sentinelPort: 0, replicaPort: 0, ...address },
     boot: boot ?? null,
     registeredEpoch,
   };
@@ -109,10 +109,15 @@ export function decodeBoot({ number, id }: Boot): Boot {
 /** Returns a plain object with only the known fields of an address. */
 export function decodeNodeAddress(address: NodeAddress): NodeAddress {
   const { name, host, peerPort, respPort, clusterPort, httpPort, managerPort, zone, machine } = address;
-  // On the wire, an empty machine name and a manager port of 0 mean that the field is absent.
+  const { sentinelPort, replicaPort } = address;
+  // On the wire, an empty machine name and a port of 0 mean that the field is absent.
   const machineField = machine === undefined || machine === '' ? {} : { machine };
-  const managerField = managerPort ? { managerPort } : {};
-  return { name, host, peerPort, respPort, clusterPort, httpPort, ...managerField, zone, ...machineField };
+  const optionalPorts = {
+    ...(managerPort && { managerPort }),
+    ...(sentinelPort && { sentinelPort }),
+    ...(replicaPort && { replicaPort }),
+  };
+  return { name, host, peerPort, respPort, clusterPort, httpPort, ...optionalPorts, zone, ...machineField };
 }
 
 export function encodeTable(table: TableInfo): WireTable {

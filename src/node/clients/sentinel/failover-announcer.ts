@@ -33,6 +33,12 @@ export interface AnnouncerNode {
   topology(): TopologyView;
 }
 
+/** The subscribers on one kind of port, and the master names by which they know a table. */
+export interface Audience {
+  readonly subscriptions: Pick<Subscriptions, 'topics' | 'announce'>;
+  namesOf(table: string): readonly string[];
+}
+
 /** A node that clients may be using as the master of a table. */
 interface WatchedMaster {
   readonly table: string;
@@ -47,13 +53,20 @@ interface WatchedMaster {
 
 export class FailoverAnnouncer {
   private readonly watched = new Map<string, WatchedMaster>();
+  private readonly audiences: readonly Audience[];
   private sampledAtMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined;
 
   constructor(
     private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
     private readonly node: AnnouncerNode,
+    sentinelPort?: Audience,
   ) {
+    const dataPorts: Audience = {
+      subscriptions: node.pubsub.localSubscriptions,
+      namesOf: (table) => [table],
+    };
+    this.audiences = sentinelPort === undefined ? [dataPorts] : [dataPorts, sentinelPort];
     node.sentinel.onMasterFound = (table, nodeId) => this.watch(table, nodeId);
   }
 
@@ -92,22 +105,23 @@ export class FailoverAnnouncer {
     const nowMs = this.env.monotonicMs();
     if (master.downAtMs === undefined && !sentinel.isReachable(nodeId)) {
       master.downAtMs = nowMs;
-      this.publish(DOWN_TOPIC, `master ${table} ${address}`);
+      this.publish(DOWN_TOPIC, table, (name) => `master ${name} ${address}`);
     }
     if (!master.isSwitched) {
       if (!sentinel.isConnected(nodeId) && nowMs - master.downAtMs! < RECONNECT_WAIT_MS) return;
       master.isSwitched = true;
-      this.publish(SWITCH_MASTER_TOPIC, `${table} ${address} ${next.host} ${next.port}`);
+      this.publish(SWITCH_MASTER_TOPIC, table, (name) => `${name} ${address} ${next.host} ${next.port}`);
     }
     if (master.downAtMs !== undefined) this.watched.delete(key);
   }
 
   private sampleMasters(): void {
-    const { sentinel, pubsub } = this.node;
-    const { topics } = pubsub.localSubscriptions;
+    const { sentinel } = this.node;
     const nowMs = this.env.monotonicMs();
     if (nowMs - this.sampledAtMs < SAMPLE_INTERVAL_MS) return;
-    if (!topics.matches(SWITCH_MASTER_TOPIC) && !topics.matches(DOWN_TOPIC)) return;
+    const isListening = ({ subscriptions: { topics } }: Audience): boolean =>
+      topics.matches(SWITCH_MASTER_TOPIC) || topics.matches(DOWN_TOPIC);
+    if (!this.audiences.some(isListening)) return;
     this.sampledAtMs = nowMs;
     for (const table of sentinel.masterNames()) void sentinel.findMaster(table);
   }
@@ -122,8 +136,10 @@ export class FailoverAnnouncer {
     this.watched.set(key, { table, nodeId, address: `${host} ${respPort}`, isSwitched: false });
   }
 
-  private publish(topic: Topic, message: string): void {
-    this.node.pubsub.localSubscriptions.announce(topic, Buffer.from(message));
+  private publish(topic: Topic, table: string, messageFor: (name: string) => string): void {
+    for (const audience of this.audiences)
+      for (const name of audience.namesOf(table))
+        audience.subscriptions.announce(topic, Buffer.from(messageFor(name)));
   }
 }
 

@@ -5,11 +5,11 @@
  * so nodes that know the same leaders name the same master.
  *
  * The choice affects only performance, because every node serves every key. It depends on this node's own
- * topology, leader cache and failure detector, and never on the placement manager. A node that cannot reach
- * any leader or quorum of a table names no master, because it may be on the minority side of a partition.
+ * topology, leader cache and failure detector, and never on the placement manager. A node that appears to be
+ * on the minority side of a partition names no master.
  */
 import { userTables } from '../../../cluster/manager-table.js';
-import type { NodeInfo, TableInfo } from '../../../cluster/topology.js';
+import type { GroupInfo, NodeInfo, TableInfo } from '../../../cluster/topology.js';
 import type {
   MasterView,
   QuorumStatus,
@@ -34,6 +34,8 @@ export interface LocatorNode {
   readonly leaders: Pick<LeaderCache, 'get' | 'update'>;
   readonly replicas: { get(groupId: number): unknown };
   readonly router: { readonly forwarder: Pick<Forwarder, 'queryLeader'> };
+  /** The unreachable peers that still lead slots, according to other nodes. */
+  readonly health?: { readonly partitionedLeaderNodeIds: readonly number[] };
   topology(): TopologyView;
   members(groupId: number): readonly number[];
 }
@@ -122,26 +124,45 @@ export class MasterLocator implements SentinelView {
     return nodeId === this.node.nodeId || this.peers.isConnected(nodeId);
   }
 
+  /** Returns whether the table's clients would probably be served better by another node. */
+  shouldClientsLeave(table: TableInfo): boolean {
+    return this.isPartitionedFromLeaders || this.isCutOff(table);
+  }
+
+  private get isPartitionedFromLeaders(): boolean {
+    return (this.node.health?.partitionedLeaderNodeIds.length ?? 0) > 0;
+  }
+
+  /** Returns whether this node can serve no slot of the table, or reaches a minority of both slots and nodes. */
+  private isCutOff({ groups }: TableInfo): boolean {
+    const isServed = ({ groupId }: GroupInfo): boolean => {
+      const leader = this.node.leaders.get(groupId)?.nodeId ?? 0;
+      // This node's own leadership proves nothing, because the cache keeps it after the replica steps down.
+      return (leader !== this.node.nodeId && this.isReachable(leader)) || this.hasQuorum(groupId);
+    };
+    const reachable = this.nodes.filter(({ nodeId }) => this.isReachable(nodeId)).length;
+    if (reachable >= majority(this.nodes.length)) return !groups.some(isServed);
+    return groups.filter(isServed).length * 2 < groups.length;
+  }
+
   private get nodes(): readonly NodeInfo[] {
     return this.node.topology().topology.nodes;
   }
 
-  private describe({ nodeId, host, respPort }: NodeInfo): SentinelNodeView {
+  describe({ nodeId, host, respPort }: NodeInfo): SentinelNodeView {
     const runId = clusterNodeName(this.node.topology().topology.clusterId, nodeId);
     return { runId, host, port: respPort, isAvailable: this.isAvailable(nodeId) };
   }
 
   private chooseMaster(table: TableInfo): NodeInfo | undefined {
+    if (this.isCutOff(table)) return undefined;
     const candidates = new Map(
       this.nodes
         .filter(({ nodeId }) => this.isAvailable(nodeId))
         .map((node) => [node.nodeId, { node, leaders: 0, replicas: 0 }]),
     );
-    let isServed = false;
     for (const { groupId } of table.groups) {
       const leader = this.node.leaders.get(groupId)?.nodeId ?? 0;
-      // This node's own leadership proves nothing, because the cache keeps it after the replica steps down.
-      isServed ||= (leader !== this.node.nodeId && this.isReachable(leader)) || this.hasQuorum(groupId);
       for (const nodeId of this.node.members(groupId)) {
         const candidate = candidates.get(nodeId);
         if (candidate !== undefined) candidate.replicas++;
@@ -149,7 +170,7 @@ export class MasterLocator implements SentinelView {
       const candidate = candidates.get(leader);
       if (candidate !== undefined) candidate.leaders++;
     }
-    if (!isServed) return undefined;
+    if (this.isPartitionedFromLeaders && candidates.size > 1) candidates.delete(this.node.nodeId);
     const ranked = [...candidates.values()].sort(
       (a, b) => b.leaders - a.leaders || b.replicas - a.replicas || a.node.nodeId - b.node.nodeId,
     );
