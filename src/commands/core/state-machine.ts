@@ -21,12 +21,12 @@
 
 import { error, integer, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
-import type { UndeclaredKeys } from '../../slot/model/state-machine.js';
 import {
   CrossSlotAccess,
   PageFault,
   type ReadContext,
   type Txn,
+  type UndeclaredKeys,
   type View,
   type WriteContext,
 } from '../../slot/model/txn.js';

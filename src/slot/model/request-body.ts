@@ -4,8 +4,8 @@
  */
 
 import { type InternalCommand, keysOfInternalCommand } from './internal-commands.js';
-import type { Argv, StateMachine, UndeclaredKeys } from './state-machine.js';
-import type { ScriptUser } from './txn.js';
+import type { Argv, StateMachine } from './state-machine.js';
+import type { ScriptUser, UndeclaredKeys } from './txn.js';
 
 export type RequestBody = CommandBatch | InternalBatch;
 

@@ -6,10 +6,9 @@
  */
 import type { InternalCommand } from './internal-commands.js';
 import type { Indexer } from './secondary-index.js';
-import type { ReadContext, Txn, View, WriteContext } from './txn.js';
+import type { ReadContext, Txn, UndeclaredKeys, View, WriteContext } from './txn.js';
 
 export type Argv = readonly Buffer[];
-export type UndeclaredKeys = 'claimed' | 'unclaimed';
 
 export interface StateMachine<R> {
   read(view: View, argv: Argv, ctx: ReadContext): R;

@@ -410,3 +410,6 @@ export type PageNeed =
   | { readonly kind: 'task'; readonly task: (reader: never) => Promise<unknown> }
   /** The command would write, so it must go through the log. */
   | { readonly kind: 'log' };
+
+/** Whether a command calls `claimKeys` for the keys that it accesses without having declared them. */
+export type UndeclaredKeys = 'claimed' | 'unclaimed';
