@@ -77,7 +77,7 @@ async function spreadState(
   exchange: TrustExchange,
 ): Promise<{ readonly state: TrustState; readonly certificates: readonly string[] }> {
   const { cluster, security, env } = exchange.options;
-  const deadlineMs = env.monotonicMs() + PHASE_TIMEOUT_MS;
+  let deadlineMs = env.monotonicMs() + PHASE_TIMEOUT_MS;
   for (;;) {
     const state = await exchange.local.state();
     const members = cluster.members().filter(({ nodeId }) => state.memberIds.includes(nodeId));
@@ -95,6 +95,8 @@ async function spreadState(
     const certificates = (await Promise.all(reachablePeers(cluster, members).map(sync))).flat();
     if (failure === undefined)
       return { state, certificates: [...certificates, ...security.connections.ownFingerprints] };
+    // Another coordinator may be advancing the rotation, and the timeout applies to each phase.
+    if (!isSamePhase(await exchange.local.state(), state)) deadlineMs = env.monotonicMs() + PHASE_TIMEOUT_MS;
     if (env.monotonicMs() > deadlineMs) throw new Error(failure);
     await pause(env, RETRY_DELAY_MS);
   }
