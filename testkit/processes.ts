@@ -8,6 +8,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const POLL_MS = 20;
+const BACKOFF_MS_MAX = 250;
 
 export function isAlive(pid: number): boolean {
   try {
@@ -67,16 +68,20 @@ export async function waitForExit(pid: number, timeoutMs: number): Promise<boole
   return waitUntil(() => !isAlive(pid), timeoutMs);
 }
 
-/** Polls until the condition holds. Returns false on timeout. */
+/**
+ * Polls until the condition holds. Returns false on timeout. By default, the interval grows to 5% of the time
+ * waited, so that the checks do not take CPU time from a process that is already slow.
+ */
 export async function waitUntil(
   condition: () => boolean | Promise<boolean>,
   timeoutMs: number,
-  pollMs = POLL_MS,
+  pollMs?: number,
 ): Promise<boolean> {
-  const deadlineMs = performance.now() + timeoutMs;
+  const startedMs = performance.now();
   while (!(await condition())) {
-    if (performance.now() > deadlineMs) return false;
-    await sleep(pollMs);
+    const waitedMs = performance.now() - startedMs;
+    if (waitedMs > timeoutMs) return false;
+    await sleep(pollMs ?? Math.min(Math.max(POLL_MS, waitedMs / 20), BACKOFF_MS_MAX));
   }
   return true;
 }

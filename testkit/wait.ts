@@ -12,7 +12,7 @@ export async function eventually<T>(
   what: Description,
   condition: () => T | Promise<T>,
   timeoutMs = 90_000,
-  pollMs = 20,
+  pollMs?: number,
 ): Promise<Truthy<T>> {
   let value: T | undefined;
   const holds = async (): Promise<boolean> => {

@@ -3,11 +3,15 @@
  * process.
  */
 import assert from 'node:assert/strict';
-import { waitUntil } from '../../testkit/processes.js';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { RespClient } from '../../testkit/resp-client.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
+import { eventually } from '../../testkit/wait.js';
 
 export const WAIT_MS = 60_000;
+/** Without pauses, the writers would starve a starting process of CPU time on a small machine. */
+const PAUSE_MS = 10;
+const RECONNECT_MS = 100;
 
 /** Adds members to sets through one node, and records the acknowledged ones. */
 export class Writer {
@@ -37,23 +41,25 @@ export class Writer {
         if (outcome.kind === 'ok') this.members.add(member);
         if (outcome.kind === 'fail' && outcome.error.startsWith('ERR')) this.rejected.push(outcome.error);
         if (outcome.kind === 'unknown') break;
+        await sleep(PAUSE_MS);
       }
       client?.close();
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await sleep(RECONNECT_MS);
     }
   }
 }
 
 export async function replace(cluster: TalusCluster, name: string, program: string): Promise<void> {
   await cluster.kill(name, 'SIGTERM');
-  cluster.startAgain(name, program);
+  const child = cluster.startAgain(name, program);
   if (!name.startsWith('node')) return;
   const node = Number(name.slice('node-'.length));
-  assert.ok(await waitUntil(() => cluster.isReady(node), WAIT_MS), `${name} did not become ready`);
+  await child.waitFor(() => cluster.isReady(node));
 }
 
 /** Stops the writers and checks that every acknowledged write is present. Closes `client`. */
 export async function assertNothingLost(writers: readonly Writer[], client: RespClient): Promise<void> {
+  await eventually('enough acknowledged writes', () => writers.every(({ members }) => members.size > 100));
   for (const writer of writers) await writer.stop();
   const found = new Set<string>();
   for (let key = 0; key < 7; key++)
@@ -61,7 +67,6 @@ export async function assertNothingLost(writers: readonly Writer[], client: Resp
   client.close();
   for (const writer of writers) {
     assert.deepEqual(writer.rejected, []);
-    assert.ok(writer.members.size > 100, 'too few writes were acknowledged');
     assert.deepEqual(
       [...writer.members].filter((member) => !found.has(member)),
       [],

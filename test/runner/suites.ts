@@ -8,6 +8,8 @@ import { OPERATION_TESTS } from './operations.js';
 
 const UNIT_DIRECTORIES = ['.', 'commands', 'raft', 'resp', 'slot'];
 const TIMING_SENSITIVE = ['async-failover', 'hostile', 'kill'].map((name) => `cluster/${name}.test`);
+/** These take the longest, and would run alone at the end unless they started first. */
+const SLOWEST = ['deploy/operations.long', 'cluster/released-data.long', 'sim/seeds.test'];
 
 export interface Suite {
   /** `name` is a path relative to `test/`, without the extension. */
@@ -28,7 +30,7 @@ export const SUITES = {
   operations: {
     includes: (name) => isLong(name) && OPERATION_TESTS.has(name),
     concurrency: 3,
-    timeoutMinutes: 25,
+    timeoutMinutes: 40,
   },
   long: { includes: isLong, concurrency: 1, timeoutMinutes: 240 },
 } satisfies Record<string, Suite>;
@@ -57,8 +59,10 @@ export function listFiles(suite: Suite): string[] {
 }
 
 export function planJobs(names: readonly string[], { index, count }: Shard): Job[] {
-  const batched = names.filter(isBatched);
-  const single = names.filter((name) => !batched.includes(name)).map((name) => [name]);
+  const slowest = SLOWEST.filter((name) => names.includes(name));
+  const others = names.filter((name) => !slowest.includes(name));
+  const batched = others.filter(isBatched);
+  const single = [...slowest, ...others].filter((name) => !batched.includes(name)).map((name) => [name]);
   return [...single, ...groupIntoBatches(batched)]
     .filter((_, position) => position % count === index - 1)
     .map((files) => ({
