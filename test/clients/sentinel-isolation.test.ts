@@ -1,36 +1,39 @@
 /** Runs Sentinel clients against a node that they can still reach, but that is cut off from its peers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
-import { Cluster } from '../../jepsen-style/cluster.js';
+import { Child } from '../../testkit/child.js';
 import { removeDirectory, temporaryDirectory } from '../../testkit/directories.js';
-import { RespClient } from '../../testkit/resp-client.js';
+import { type Address, RespClient } from '../../testkit/resp-client.js';
 import { eventually, within } from '../../testkit/wait.js';
 import { SENTINEL_LIBRARIES, SentinelWorkers } from './sentinel-clients.js';
 
 test('Sentinel clients leave a node that is cut off from its peers', async (context) => {
   const directory = temporaryDirectory();
-  const cluster = await Cluster.prepare({
-    directory,
-    nodes: 3,
-    slots: 1,
-    metadata: undefined,
-    program: undefined,
-    withPeerProxies: true,
+  const program = fileURLToPath(new URL('partitioned-cluster-main.js', import.meta.url));
+  let output = '';
+  const cluster = new Child([process.execPath, program], {
+    environment: { CLUSTER_DIRECTORY: directory },
+    keepStdinOpen: true,
+    onOutput: (text, stream) => {
+      if (stream !== 'stderr') output += text;
+    },
   });
   const clients: { disconnect(): void }[] = [];
   context.after(async () => {
     for (const client of clients) client.disconnect();
-    cluster.rejoin(true);
-    await cluster.stop();
+    cluster.process.stdin!.end();
+    await cluster.done;
     removeDirectory(directory);
   });
-  await cluster.start();
-  const finder = await RespClient.connect(cluster.nodes[0]!, 30_000);
+  await cluster.waitFor(/^\[.*\]$/m, 300_000);
+  const nodes = JSON.parse(output) as readonly Address[];
+  const finder = await RespClient.connect(nodes[0]!, 30_000);
   const [, masterPort] = (await finder.query('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'default')) as string[];
   finder.close();
-  const master = cluster.nodes.find(({ port }) => port === Number(masterPort))!;
-  const sentinels = [master, ...cluster.nodes.filter((node) => node !== master)];
+  const master = nodes.find(({ port }) => port === Number(masterPort))!;
+  const sentinels = [master, ...nodes.filter((node) => node !== master)];
   const connect = (): Redis =>
     new Redis({ sentinels: [...sentinels], name: 'default' }).on('error', () => {});
   const [subscriber, consumer, producer] = [connect(), connect(), new Redis(sentinels[1]!)];
@@ -49,7 +52,8 @@ test('Sentinel clients leave a node that is cut off from its peers', async (cont
     });
   await workers.waitForWrites();
 
-  cluster.isolate(cluster.nodes.indexOf(master) + 1);
+  cluster.process.stdin!.write(`${nodes.indexOf(master) + 1}\n`);
+  await cluster.waitFor(/^isolated$/m, 90_000);
   await workers.waitForWrites();
   await workers.report(context);
   await within('the subscriber has moved', async () => (await producer.publish('news', 'x')) === 1);
