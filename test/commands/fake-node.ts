@@ -116,7 +116,7 @@ export function standalonePubSubClient(push: (message: Reply) => void = () => {}
     { ...node, pubsub, view: { clients: { find: () => undefined } } },
     { protocol: 2, requests: 0, requestsInFlight: 0, push, closeAfterReplies: () => {} },
     () => ({ name: 'session', enableTracking: () => {}, afterPendingRequests: (run) => run() }),
-    { isByRange: () => false, mayObserve: () => true },
+    { mayObserve: () => true },
   );
 }
 

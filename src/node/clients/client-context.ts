@@ -79,12 +79,6 @@ export class ClientContext implements ClientContextView {
   }
 
   /**
-   * Returns whether the selected table is range-partitioned, that is, sharded by key name rather than by
-   * hash.
-   */
-  readonly isByRange = (): boolean => this.currentTable?.by === 'range';
-
-  /**
    * The tables that FLUSHALL covers. In a numbered database, these are all numbered databases that the
    * connection may use. In a named table, it is only that table.
    */

@@ -7,13 +7,11 @@
  * are reported by node/pubsub/tracking-table.ts.
  */
 
-import type { CommandSpec } from '../../commands/core/command-spec.js';
 import { isRead, type Request } from '../../commands/core/command-table.js';
 import type { TrackingOptions, TrackingState, TrackingView } from '../../commands/server/session.js';
 import type { Connection } from '../../resp/connection.js';
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
-import { hash14 } from '../../slot/model/hash-slot.js';
-import { fromKeyName, toKeyName } from '../../slot/model/key-encoding.js';
+import { toKeyName } from '../../slot/model/key-encoding.js';
 import { pushAll } from '../../util/lists.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { Subscriber } from '../pubsub/subscriptions.js';
@@ -33,7 +31,7 @@ export interface TrackingDeps extends Pick<SessionDeps, 'nodeId'> {
   readonly view: { readonly clients: Pick<ClientRegistry, 'find'> };
 }
 
-export type TrackingContext = Pick<ClientContext, 'isByRange' | 'mayObserve'>;
+export type TrackingContext = Pick<ClientContext, 'mayObserve'>;
 
 export class ClientTracking implements TrackingView, TrackingClient, Subscriber {
   state: TrackingState | undefined;
@@ -67,7 +65,7 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
         );
       const queue = this.queue();
       queue.afterPendingRequests(() => {
-        queue.enableTracking();
+        queue.enableTracking((requests) => this.onDistTxn(requests));
         done(OK);
       });
     });
@@ -92,33 +90,31 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
    * collected, and they are recorded at EXEC. Not called for commands that must leave the effect of CLIENT
    * CACHING to the next request (`keepsCachingFlag`).
    */
-  trackKeys({ spec, keys }: Request): void {
+  trackKeys(request: Request): void {
     const { state } = this;
     if (state === undefined || state.isBroadcast) return;
     const isTracked = state.isOptIn ? state.overridesNextRequest : !state.overridesNextRequest;
-    const readKeys = (isRead(spec) || spec.group === 'scripting') && isTracked ? keys.map(toKeyName) : [];
-    const { transactionRole } = spec;
+    const readKeys = isTracked ? keysReadBy(request) : [];
+    const { transactionRole } = request.spec;
     if (transactionRole === 'multi') this.queuedKeys = [];
     else if (this.queuedKeys !== undefined && transactionRole !== 'exec' && transactionRole !== 'discard')
       pushAll(this.queuedKeys, readKeys);
-    else this.recordReads(spec, transactionRole === 'exec' ? (this.queuedKeys ?? []) : readKeys);
+    else this.recordReads(transactionRole === 'exec' ? (this.queuedKeys ?? []) : readKeys);
   }
 
-  private recordReads(spec: CommandSpec, names: readonly string[]): void {
+  private recordReads(names: readonly string[]): void {
     this.queuedKeys = undefined;
     if (this.state?.overridesNextRequest) this.state = { ...this.state, overridesNextRequest: false };
-    if (names.length === 0) return;
-    this.pubsub().trackingTable.trackReads(this, names);
-    // Keys in several slots may be read by a cross-slot transaction, whose reads the slots do not track. The
-    // client would never learn of a change, so such keys are invalidated right after the reply. A
-    // `multi_shard` command is exempt, because it is split into ordinary reads of one slot each.
-    if (spec.policy?.request !== 'multi_shard' && !this.shareSlot(names)) this.invalidate(names);
+    if (names.length > 0) this.pubsub().trackingTable.trackReads(this, names);
   }
 
-  /** Returns whether the keys are in the same slot no matter how the table is split. */
-  private shareSlot(names: readonly string[]): boolean {
-    const positions = this.context.isByRange() ? names : names.map((name) => hash14(fromKeyName(name)));
-    return positions.every((position) => position === positions[0]);
+  /**
+   * Slots do not track the reads of a cross-slot transaction. The client would never learn of a change, so those
+   * keys are invalidated right after the reply.
+   */
+  private onDistTxn(requests: readonly Request[]): void {
+    const names = requests.flatMap(keysReadBy);
+    if (names.length > 0 && this.state?.isBroadcast === false) this.invalidate(names);
   }
 
   /**
@@ -153,6 +149,10 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     if (this.connection.protocol !== 3) return;
     this.connection.push({ kind: 'push', items: [bulk('tracking-redir-broken'), integer(state.redirect)] });
   }
+}
+
+function keysReadBy({ spec, keys }: Request): string[] {
+  return isRead(spec) || spec.group === 'scripting' ? keys.map(toKeyName) : [];
 }
 
 function invalidation(keys: Reply): Reply {

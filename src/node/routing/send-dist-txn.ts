@@ -59,6 +59,7 @@ export async function sendDistTxn(
   watched: readonly Watched[] = [],
 ): Promise<RouteOutcome> {
   await new Promise<void>((resolve) => queue.afterPendingRequests(resolve));
+  queue.onDistTxn?.(txnCommands.map(({ request }) => request));
   const { env, settings } = deps.router;
   const deadlineMs = env.monotonicMs() + settings.noLeaderTimeoutMs;
   const isReadOnly = !txnCommands.some(({ request }) => isWrite(request.spec));

@@ -29,6 +29,7 @@
  * requests in flight bounds the queue's length (`requestsInFlightMax` in `resp/limits.ts`).
  */
 
+import type { Request } from '../../commands/core/command-table.js';
 import type { Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { Interval } from '../../slot/model/position.js';
@@ -67,7 +68,7 @@ const GROUP_EXISTS_CHECK_MS = 200;
 const NO_LEADER: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 
 /** The subset of `SessionQueue` that is needed to send requests. */
-export type RequestSender = Pick<SessionQueue, 'execute' | 'afterPendingRequests'>;
+export type RequestSender = Pick<SessionQueue, 'execute' | 'afterPendingRequests' | 'onDistTxn'>;
 
 export class SessionQueue {
   readonly writes: SessionWrites;
@@ -82,7 +83,10 @@ export class SessionQueue {
   readonly bypassHold: RequestSender = {
     execute: (groupId, request) => this.execute(groupId, { ...request, skipsHold: true }),
     afterPendingRequests: (run) => run(),
+    onDistTxn: (requests) => this.onDistTxn?.(requests),
   };
+  /** Tells client tracking which commands run in a cross-slot transaction. */
+  onDistTxn: ((requests: readonly Request[]) => void) | undefined;
   /**
    * `arrivals` numbers requests in arrival order, for barriers. `sequence` numbers them as they enter a slot
    * queue, where requests that bypass the hold come first.
@@ -137,7 +141,8 @@ export class SessionQueue {
    * Makes replicas track the keys that the session reads, for CLIENT TRACKING. This changes the session's
    * name, so call it only while no request is in flight.
    */
-  enableTracking(): void {
+  enableTracking(onDistTxn: SessionQueue['onDistTxn']): void {
+    this.onDistTxn = onDistTxn;
     if (this.trackingNodeId !== undefined) return;
     this.trackingNodeId = this.router.nodeId;
     this.name = trackingSessionName(this.trackingNodeId, this.name);
