@@ -142,6 +142,8 @@ export interface TableInfo extends TableLimit {
    * (`cluster/table-passwords.ts`).
    */
   readonly sharesPassword?: true;
+  /** The table is about to be dropped, so its slots commit no more transactions with other tables. */
+  readonly isDropping?: true;
   /**
    * Set if the table is range-partitioned, so that each slot holds a contiguous range of keys. If absent, the
    * table is hash-partitioned.
@@ -260,6 +262,8 @@ export interface NodeReport {
    * until a later pass finds no mismatch.
    */
   readonly mismatches?: readonly Mismatch[];
+  /** The tables that cannot be dropped yet (`node/txn/dropping-tables.ts`). */
+  readonly unresolvedTableIds?: readonly number[];
   /** Absent in reports from older versions. */
   readonly health?: NodeHealth;
 }

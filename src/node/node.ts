@@ -84,6 +84,7 @@ import { RoutingTopology } from './topology/routing-topology.js';
 import { TopologyFile } from './topology/topology-file.js';
 import { TopologyView } from './topology/topology-view.js';
 import { DistTxnManager } from './txn/dist-txn-manager.js';
+import { findUnresolvedTables } from './txn/dropping-tables.js';
 
 export type { Identity };
 
@@ -195,7 +196,12 @@ export class Node implements SessionDeps {
     this.manager = this.createManagerReplica(runtime);
     this.reporter = new Reporter(env, settings.reportIntervalMs, {
       ...{ replicas, engine, health: () => this.health },
-      nodeInfo: () => ({ nodeId: this.nodeId, epoch: this.topologyView.epoch, pid }),
+      nodeInfo: () => ({
+        nodeId: this.nodeId,
+        epoch: this.topologyView.epoch,
+        pid,
+        unresolvedTableIds: findUnresolvedTables(this.topologyView, replicas),
+      }),
       mismatches: () => this.checker.mismatches,
       send: (report) => {
         if (this.placementUp) this.placement?.report(report);

@@ -57,6 +57,7 @@ import { type AutoSplitLimits, AutoSplitter } from './slots/auto-split.js';
 import { SplitMergePlanner } from './slots/split-merge-planner.js';
 import { StaleMetadataGuard } from './stale-metadata-guard.js';
 import type { MetadataStore, StoreCompare } from './store.js';
+import { TableDrops } from './table-drops.js';
 import { TableLimits } from './table-limits.js';
 import {
   type PlacementView,
@@ -118,6 +119,7 @@ export class Manager {
   readonly nodeRegistry: NodeRegistry;
   readonly passwords: Passwords;
   readonly users: Users;
+  readonly tableDrops: TableDrops;
   readonly tableLimits: TableLimits;
   readonly nodeChanges: NodeChanges;
   readonly operations: Operations;
@@ -162,6 +164,7 @@ export class Manager {
     );
     this.metadataGuard = metadataGuard;
     this.passwords = new Passwords(catalog, options, env.log, metadataGuard);
+    this.tableDrops = new TableDrops(env, catalog, nodeRegistry);
     this.tableLimits = new TableLimits(catalog, env.log, metadataGuard);
     this.users = new Users(catalog, env.log, metadataGuard);
     this.nodeChanges = new NodeChanges(env, catalog, nodeRegistry, metadataGuard);
@@ -183,6 +186,7 @@ export class Manager {
       upReplicationPlanner(nodeRegistry),
       this.autoSplitter,
       new ReplicaMover(env, nodeRegistry),
+      this.tableDrops,
     ]);
     this.foreignClusterGuard = new ForeignClusterGuard({
       env,
@@ -359,6 +363,7 @@ export class Manager {
     return state;
   }
 
+  /** Drops the table at once. A cluster that serves clients needs `tableDrops` to prepare that. */
   async dropTable(name: string): Promise<void> {
     await this.catalog.commit((current) => planDropTable(current, name));
     this.options.env.log.info('table dropped', { name });

@@ -144,7 +144,7 @@ test('the commit resolver stops retrying once it no longer leads the coordinator
     clock.env(1).env,
     () => session,
     () => leads,
-    () => undefined,
+    () => false,
   );
   resolver.resolve('1.1.x.1', COORDINATOR, [{ groupId: 2, writeSet: Buffer.alloc(0) }]);
   await clock.pass(1000);
@@ -210,7 +210,7 @@ test('an orphan lock is released if its coordinator slot is being merged away', 
     {} as CommitResolver,
     () => session,
     () => false,
-    () => undefined,
+    () => false,
   );
   orphans.sweep();
   orphans.sweep();

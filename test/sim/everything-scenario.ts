@@ -135,7 +135,7 @@ class SimTarget implements Target {
   }
 
   dropTable(table: string): Promise<unknown> {
-    return this.manager.dropTable(table);
+    return this.manager.tableDrops.whenResolved(table, () => this.manager.dropTable(table));
   }
 
   setLimit(table: string, sizeLimitBytes: number, evictionPolicy: string): Promise<unknown> {

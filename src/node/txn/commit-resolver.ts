@@ -12,7 +12,6 @@ import type { InternalCommand, ParticipantWriteSet } from '../../slot/model/inte
 import { internalBatch } from '../../slot/model/request-body.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { sendToSlot } from '../routing/session-queue.js';
-import type { GroupFate } from './txn-id.js';
 
 /** Delay before a failed write is retried. */
 const RETRY_INTERVAL_MS = 200;
@@ -30,7 +29,7 @@ export class CommitResolver {
      */
     private readonly isLeader: (coordinator: number) => boolean,
     /** Nothing remains to be delivered to a group that was merged or dropped. */
-    private readonly fateOf: (groupId: number, txnId: string) => GroupFate | undefined,
+    private readonly isGroupGone: (groupId: number, txnId: string) => boolean,
   ) {}
 
   close(): void {
@@ -68,11 +67,9 @@ export class CommitResolver {
     command: InternalCommand & { readonly txnId: string },
   ): Promise<boolean> {
     const body = internalBatch(command);
-    const { txnId } = command;
-    // The slot of a dropped table has no next leader.
-    while (!this.closed && (this.isLeader(coordinator) || this.fateOf(coordinator, txnId) === 'dropped')) {
+    while (!this.closed && this.isLeader(coordinator)) {
       const outcome = await sendToSlot(this.session(), groupId, 'write', body);
-      if (outcome.kind === 'done' || this.fateOf(groupId, txnId) !== undefined) return true;
+      if (outcome.kind === 'done' || this.isGroupGone(groupId, command.txnId)) return true;
       await new Promise<void>((resolve) => void this.env.after(RETRY_INTERVAL_MS, resolve));
     }
     return false;

@@ -42,7 +42,7 @@ import { DistTxnQueue, type QueuedDistTxn } from './dist-txn-queue.js';
 import { whenDurable } from './durable-commit.js';
 import { OptimisticRead } from './optimistic-read.js';
 import { OrphanLocks, SWEEP_INTERVAL_MS } from './orphan-locks.js';
-import { fateOfGroup, formatTxnId, type GroupFate } from './txn-id.js';
+import { formatTxnId, isGroupOfTxnGone, spansTables } from './txn-id.js';
 
 interface DistTxnNode {
   readonly incarnation: string;
@@ -113,10 +113,10 @@ export class DistTxnManager implements DistTxnDriver {
       sessionQueue ??= new SessionQueue(node.router, `${node.incarnation}:units`);
       return sessionQueue;
     };
-    const fateOf = (groupId: number, txnId: string): GroupFate | undefined =>
-      fateOfGroup(node.publishedTopology(), groupId, txnId);
+    const isGone = (groupId: number, txnId: string): boolean =>
+      isGroupOfTxnGone(node.publishedTopology(), groupId, txnId);
     const isLeader = (groupId: number): boolean => replicas.get(groupId)?.isLeader === true;
-    this.resolver = new CommitResolver(env, session, isLeader, fateOf);
+    this.resolver = new CommitResolver(env, session, isLeader, isGone);
     const isInProgress = (txnId: string): boolean => this.inProgress.has(txnId);
     this.orphans = new OrphanLocks(
       replicas,
@@ -124,7 +124,7 @@ export class DistTxnManager implements DistTxnDriver {
       this.resolver,
       session,
       isInProgress,
-      fateOf,
+      isGone,
     );
   }
 
@@ -320,6 +320,8 @@ export class DistTxnManager implements DistTxnDriver {
       const txnCoordinator = new TxnCoordinator({
         ...coordinatorDeps,
         commit: (command, replies) => {
+          const table = node.publishedTopology().tableById(coordinator.slot.descriptor.tableId);
+          if (table?.isDropping && spansTables(id)) return Promise.resolve(TIMED_OUT);
           // A deposed leader may learn the outcome much later. The transaction stays in progress until then,
           // but its client gets `unknown` on time.
           commitTimer = env.after(node.router.settings.requestTimeoutMs, () => complete({ kind: 'unknown' }));

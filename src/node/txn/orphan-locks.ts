@@ -20,19 +20,14 @@ import type { RouteOutcome } from '../routing/route.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { sendToSlot } from '../routing/session-queue.js';
 import type { CommitResolver } from './commit-resolver.js';
-import { type GroupFate, parseCoordinatorId } from './txn-id.js';
+import { parseCoordinatorId } from './txn-id.js';
 
 /** Interval between sweeps. A lock is considered old if two consecutive sweeps find it. */
 export const SWEEP_INTERVAL_MS = 300;
-/**
- * The last leader of a dropped coordinator slot delivers its write sets from memory. Their locks are kept for this
- * many sweeps, which outlasts a failover of the participant.
- */
-const SWEEPS_AFTER_DROP = 30;
 
 export class OrphanLocks {
-  /** The number of consecutive sweeps that have found each lock, by `groupId/txnId`. */
-  private seen = new Map<string, number>();
+  /** The locks found by the previous sweep, as `groupId/txnId`. */
+  private seen = new Set<string>();
 
   constructor(
     private readonly replicas: Pick<Replicas, 'get'>,
@@ -40,11 +35,12 @@ export class OrphanLocks {
     private readonly resolver: CommitResolver,
     private readonly session: () => SessionQueue,
     private readonly isInProgress: (txnId: string) => boolean,
-    private readonly fateOf: (groupId: number, txnId: string) => GroupFate | undefined,
+    /** A group is merged or dropped only after it has resolved its transactions. */
+    private readonly isGroupGone: (groupId: number, txnId: string) => boolean,
   ) {}
 
   sweep(): void {
-    const seen = new Map<string, number>();
+    const seen = new Set<string>();
     for (const slot of this.activeReplicas.take()) {
       if (!slot.isLeader) continue;
       // Until a leader has committed and applied an entry from its own term, its state may lack entries of
@@ -55,10 +51,7 @@ export class OrphanLocks {
       this.resolveCommitted(slot);
       for (const txnId of slot.state.locks.lockHolders) {
         const name = `${slot.descriptor.groupId}/${txnId}`;
-        const sweeps = (this.seen.get(name) ?? 0) + 1;
-        seen.set(name, sweeps);
-        if (sweeps <= SWEEPS_AFTER_DROP && this.fateOf(parseCoordinatorId(txnId), txnId) === 'dropped')
-          continue;
+        seen.add(name);
         if (this.seen.has(name) && !this.isInProgress(txnId))
           void this.releaseIfOrphaned(slot.descriptor.groupId, txnId);
       }
@@ -83,7 +76,7 @@ export class OrphanLocks {
     const coordinator = parseCoordinatorId(txnId);
     if (
       coordinator !== groupId &&
-      this.fateOf(coordinator, txnId) === undefined &&
+      !this.isGroupGone(coordinator, txnId) &&
       !this.isUnknownToMergingCoordinator(coordinator, txnId)
     ) {
       // Send the query as a write, so that the coordinator's leader also checks the transactions that are not

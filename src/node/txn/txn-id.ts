@@ -15,18 +15,19 @@ export function parseCoordinatorId(txnId: string): number {
   return Number(txnId.slice(0, txnId.indexOf('.')));
 }
 
-/** `merged` implies that the group had no unresolved transactions, whereas a table can be dropped at any time. */
-export type GroupFate = 'merged' | 'dropped';
+export function spansTables(txnId: string): boolean {
+  return txnId.includes('/');
+}
 
 /**
- * Returns why one of the transaction's groups no longer exists, or undefined if it may exist. Its locks and write
- * sets are then given up, so `published` must not include unconfirmed splits and merges.
+ * Returns true if one of the transaction's groups was merged or dropped. Its locks and write sets are then given up,
+ * so `published` must not include unconfirmed splits and merges.
  */
-export function fateOfGroup(published: TopologyView, groupId: number, txnId: string): GroupFate | undefined {
-  if (published.locate(groupId) !== undefined || published.splitCreating(groupId) !== undefined)
-    return undefined;
+export function isGroupOfTxnGone(published: TopologyView, groupId: number, txnId: string): boolean {
+  if (published.locate(groupId) !== undefined || published.splitCreating(groupId) !== undefined) return false;
   const tableIds = txnId.split('/').slice(1, groupId === parseCoordinatorId(txnId) ? 2 : undefined);
   // A topology that lists such a table as dropped is newer than the transaction, so it knows all of its groups.
-  if (tableIds.some((tableId) => published.isTableDropped(Number(tableId)))) return 'dropped';
-  return published.isGroupGone(groupId) ? 'merged' : undefined;
+  return (
+    published.isGroupGone(groupId) || tableIds.some((tableId) => published.isTableDropped(Number(tableId)))
+  );
 }

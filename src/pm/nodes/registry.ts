@@ -188,6 +188,10 @@ export class NodeRegistry {
     return this.nodes.get(nodeId)?.report?.respTlsFingerprint;
   }
 
+  reportOf(nodeId: number): NodeReport | undefined {
+    return this.nodes.get(nodeId)?.report;
+  }
+
   mismatchesOf(nodeId: number): readonly Mismatch[] {
     return this.nodes.get(nodeId)?.report?.mismatches ?? [];
   }

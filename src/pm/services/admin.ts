@@ -111,7 +111,7 @@ function tableChangeHandlers(manager: Manager, calls: CallDispatcher): UntypedSe
       },
     ),
     DropTable: change('DropTable', async ({ name }: { name: string }) => {
-      await manager.dropTable(name);
+      await manager.tableDrops.whenResolved(name, () => manager.dropTable(name));
       return {};
     }),
   };

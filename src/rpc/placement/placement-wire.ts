@@ -105,6 +105,7 @@ export function decodeReport(report: WireReport): ReportDelta {
     ...(report.certificateEndsMs && { certificateEndsMs: report.certificateEndsMs }),
     ...(report.respTlsFingerprint && { respTlsFingerprint: report.respTlsFingerprint }),
     ...(report.damaged.length > 0 && { damaged: report.damaged.map(decodeCorruptMember) }),
+    ...(report.unresolvedTableIds?.length && { unresolvedTableIds: report.unresolvedTableIds }),
     ...(report.mismatches?.length && { mismatches: report.mismatches }),
   };
 }

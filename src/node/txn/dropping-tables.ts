@@ -1,0 +1,25 @@
+/** A node's part in dropping a table without losing the transactions that it coordinates (`pm/table-drops.ts`). */
+import { listTxnRecords } from '../../slot/txn/txn-records.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { Replicas } from '../replicas/replicas.js';
+import type { TopologyView } from '../topology/topology-view.js';
+import { parseCoordinatorId, spansTables } from './txn-id.js';
+
+/** Returns the tables that are being dropped, and in which a leader on this node may owe a write set to another table. */
+export function findUnresolvedTables({ topology }: TopologyView, replicas: Pick<Replicas, 'get'>): number[] {
+  return topology.tables
+    .filter(
+      ({ isDropping, groups }) =>
+        isDropping && groups.some(({ groupId }) => mayOweWriteSet(replicas.get(groupId))),
+    )
+    .map(({ tableId }) => tableId);
+}
+
+/** A transaction holds a lock in its coordinator slot until its commit is applied, and has a record from then on. */
+function mayOweWriteSet(slot: NodeSlot | undefined): boolean {
+  if (slot?.isLeader !== true) return false;
+  const { locks, internal } = slot.state;
+  const isOwed = (txnId: string): boolean =>
+    spansTables(txnId) && parseCoordinatorId(txnId) === slot.descriptor.groupId;
+  return !slot.isLeaderUpToDate || [...locks.lockHolders, ...listTxnRecords(internal)].some(isOwed);
+}

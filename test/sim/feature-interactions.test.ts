@@ -1,0 +1,214 @@
+/** Scripted cases in which features meet: undeclared keys, async tables, size limits and transactions. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { NewTable } from '../../src/pm/validate.js';
+import { show } from '../commands/harness.js';
+import { FocusedRun } from './focused/focused-run.js';
+import { focusedSettings } from './focused/settings.js';
+import { runSimulation } from './simulate.js';
+import { encodeCommand } from './workload.js';
+
+const INCR_UNDECLARED = "return(redis.call('incr',ARGV[1]))";
+
+class Case extends FocusedRun {
+  /** `send` pipelines commands that are separated by `; `, and `call` also waits for the last reply. */
+  client(machine: number) {
+    const [replies, pushes]: [string[], string[]] = [[], []];
+    const connection = this.sim.connect(machine, {
+      reply: (reply) => void (reply.kind === 'push' ? pushes : replies).push(show(reply)),
+      closed: () => {},
+    })!;
+    let sent = 0;
+    const send = (text: string) => {
+      const commands = text.split('; ').map((line) => encodeCommand(line.split(' ')));
+      sent += commands.length;
+      connection.send(Buffer.concat(commands));
+    };
+    const last = async () => {
+      await this.expect('the replies', () => replies.length === sent);
+      return replies.at(-1)!;
+    };
+    const call = (text: string) => {
+      send(text);
+      return last();
+    };
+    return { send, last, call, pushes };
+  }
+
+  /** Returns the id of the table's first group, which machine 1 then leads. */
+  async createTable(table: NewTable): Promise<number> {
+    const { sim } = this;
+    await sim.scheduler.settle(sim.placement.pm!.manager.createTable(table), 1e7, 'the table');
+    await this.recover();
+    const { groupId } = sim.placement.topology!.tables.at(-1)!.groups[0]!;
+    await this.moveLeader(groupId, sim.machines[0]!);
+    return groupId;
+  }
+}
+
+/** Slot n of the default table starts on machine n + 2. With two slots, `b` is in the first and `a` in the second. */
+async function inCluster(slots: number, body: (run: Case) => Promise<void>): Promise<void> {
+  await runSimulation({ seed: 1, scenario: focusedSettings({ cluster: { slots } }) }, async (sim) => {
+    const run = new Case(sim);
+    await sim.start();
+    for (const [at, { groupId }] of run.table.groups.entries())
+      await run.moveLeader(groupId, sim.machines[at + 1]!);
+    await body(run);
+    return 0;
+  });
+}
+
+for (const [written, expected] of [
+  ['watched', 'nil'],
+  ['unrelated', '[+OK]'],
+])
+  test(`EXEC returns ${expected} if a pending script writes an undeclared, ${written} key`, () =>
+    inCluster(1, async (run) => {
+      const [watcher, scripter] = [run.client(2), run.client(2)];
+      for (const declared of ['1 other', '0']) {
+        await watcher.call('WATCH watched');
+        const resume = run.impair('stall', ['sync'], run.sim.machines[1]!);
+        scripter.send(`EVAL ${INCR_UNDECLARED} ${declared} ${written}`);
+        await run.sleep(5);
+        watcher.send('MULTI; SET watched 10; EXEC');
+        await run.sleep(5);
+        resume();
+        assert.equal(await watcher.last(), expected);
+      }
+    }));
+
+for (const [line, expected] of [
+  [`EVAL ${INCR_UNDECLARED} 1 other key`, ':11'],
+  ["EVAL_RO return(redis.call('get','key')) 1 other", '"10"'],
+  ['SORT_RO names BY nosort GET *', '["10"]'],
+])
+  test(`${line!.split(' ')[0]} waits for the lock on an undeclared key in a table with one slot`, () =>
+    inCluster(1, async (run) => {
+      const groupId = await run.createTable({ name: 'second', mode: 'quorum' });
+      const [writer, other] = [run.client(1), run.client(2)];
+      await writer.call('RPUSH names key');
+      writer.send('MULTI; SET key 10; SELECT second; MSET x 1 y 2; EXEC');
+      const { locks } = run.replica(run.sim.machines[1]!, run.table.groups[0]!.groupId)!.state;
+      await run.expect(`a lock of group ${groupId}`, () => locks.isHeld('key'));
+      const resume = run.impair('stall', ['request'], run.sim.machines[0]!);
+      assert.equal(await writer.last(), '[+OK, +OK, +OK]');
+      other.send(line!);
+      await run.sleep(20);
+      resume();
+      assert.equal(await other.last(), expected);
+    }));
+
+for (const asyncWrite of ['MSET x 1 y 2', `EVAL ${INCR_UNDECLARED} 1 x x`])
+  test(`a quorum table keeps its part of a transaction with ${asyncWrite.split(' ')[0]} in an async table`, () =>
+    inCluster(1, async (run) => {
+      await run.createTable({ name: 'cache', mode: 'async' });
+      const [asyncLeader, quorumLeader] = run.sim.machines;
+      const client = run.client(3);
+      await client.call('GET key; SELECT cache; GET x; SELECT 0');
+      run.impair('stall', ['sync'], asyncLeader!);
+      client.send(`MULTI; SET key 10; SELECT cache; ${asyncWrite}; EXEC`);
+      const { locks } = run.replica(quorumLeader!, run.table.groups[0]!.groupId)!.state;
+      await run.expect('the lock', () => locks.isHeld('key'));
+      run.impair('stall', ['request'], asyncLeader!);
+      await run.sleep(50);
+      run.crash(asyncLeader!, 'drop');
+      const reply = await client.last();
+      await run.sleep(2000);
+      await run.recover();
+      const value = await client.call('SELECT 0; GET key');
+      assert.ok(value === '"10"' || reply.startsWith('-UNCERTAIN'), `${reply}, and then ${value}`);
+    }));
+
+for (const isUncommitted of [false, true])
+  test(`a lock ends if the table of its coordinator is dropped ${isUncommitted ? 'before' : 'after'} the commit`, () =>
+    inCluster(1, async (run) => {
+      await run.createTable({ name: 'second', mode: 'quorum' });
+      if (!isUncommitted) await run.createTable({ name: 'third', mode: 'quorum' });
+      const [writer, coordinator] = [run.client(1), run.sim.machines[0]!];
+      writer.send('MULTI; SET key 10; SELECT second; MSET x 1 y 2; EXEC');
+      const { locks } = run.replica(run.sim.machines[1]!, run.table.groups[0]!.groupId)!.state;
+      await run.expect('the lock', () => locks.isHeld('key'));
+      run.impair('stall', ['request'], coordinator);
+      if (!isUncommitted) assert.equal(await writer.last(), '[+OK, +OK, +OK]');
+      run.crash(coordinator, 'drop');
+      const { manager } = run.sim.placement.pm!;
+      const drop = () => manager.dropTable('second');
+      void (isUncommitted ? drop() : manager.tableDrops.whenResolved('second', drop));
+      await run.sleep(3000);
+      assert.ok(manager.state().tables.every(({ name }) => name !== 'second'));
+      await run.recover();
+      assert.equal(await run.client(2).call('GET key'), isUncommitted ? 'nil' : '"10"');
+    }));
+
+test('a table stays usable if it cannot be dropped because it owes a write set', () =>
+  inCluster(1, async (run) => {
+    await run.createTable({ name: 'second', mode: 'quorum' });
+    const [writer, transaction] = [
+      run.client(1),
+      'MULTI; INCR key; SELECT second; MSET x 1 y 2; SELECT 0; EXEC',
+    ];
+    writer.send(transaction);
+    const { locks } = run.replica(run.sim.machines[1]!, run.table.groups[0]!.groupId)!.state;
+    await run.expect('the lock', () => locks.isHeld('key'));
+    run.impair('stall', ['request'], run.sim.machines[0]!);
+    await writer.last();
+    const dropped = run.sim.placement.pm!.manager.tableDrops.whenResolved('second', async () =>
+      assert.fail(),
+    );
+    await assert.rejects(run.sim.scheduler.settle(dropped, 1e7, 'the drop'), /unfinished transactions/);
+    await run.recover();
+    assert.equal(await writer.call(transaction), '[:2, +OK, +OK, +OK]');
+  }));
+
+for (const policy of ['allkeys-lru', 'noeviction'])
+  test(`a leader transfer has no effect on a table far below its limit (${policy})`, () =>
+    inCluster(2, async (run) => {
+      const client = run.client(1);
+      const small = Array.from({ length: 200 }, (_, at) => `{a}${at} 1`);
+      await client.call(`MSET ${small.join(' ')} b ${'v'.repeat(20_000)}`);
+      assert.equal(await client.call(`CONFIG SET maxmemory 300000 maxmemory-policy ${policy}`), '+OK');
+      await run.sleep(500);
+      await run.moveLeader(run.table.groups[1]!.groupId, run.sim.machines[0]!);
+      for (let write = 0; write < 20; write++) {
+        assert.equal(await client.call('SET {a}0 1'), '+OK');
+        await run.sleep(20);
+      }
+      assert.equal(await client.call('DBSIZE'), ':201');
+    }));
+
+test('a late report from before a split evicts nothing', () =>
+  inCluster(2, async (run) => {
+    const client = run.client(1);
+    const keys = Array.from({ length: 100 }, (_, at) => `key${at} ${'v'.repeat(970)}`);
+    await client.call(`MSET ${keys.join(' ')}; CONFIG SET maxmemory 110000 maxmemory-policy allkeys-lru`);
+    await run.sleep(500);
+    const { sizeLimits } = run.sim.machines[2]!.node!;
+    const reports = [...sizeLimits['reports'].values()];
+    void run.sim.placement.pm!.manager.operations.splitSlot('default', 0);
+    await run.expect('the split', () => run.table.slots === 3);
+    await run.sleep(500);
+    sizeLimits.onReports(reports);
+    await run.sleep(500);
+    assert.equal(await client.call('DBSIZE'), ':100');
+  }));
+
+test('a transaction may contain invalid options, and SORT with patterns that span slots', () =>
+  inCluster(2, async (run) => {
+    const client = run.client(1);
+    assert.equal(
+      await client.call('MULTI; SET a 1; SET b 2 NX XX; INCR a; EXEC'),
+      '[+OK, -ERR syntax error, :2]',
+    );
+    assert.equal(await client.call('MULTI; RPUSH b a; SORT b BY nosort GET *; EXEC'), '[:1, ["2"]]');
+  }));
+
+for (const read of ['MULTI; GET a; SET b 1; EXEC', "EVAL return(redis.call('mget',KEYS[1],'b')) 1 a"])
+  test(`a cached key is invalidated if ${read.split(/\W/)[0]} has read it in a cross-slot transaction`, () =>
+    inCluster(2, async (run) => {
+      const [reader, writer] = [run.client(1), run.client(1)];
+      await writer.call(read);
+      await reader.call(`HELLO 3; CLIENT TRACKING ON; ${read}`);
+      await writer.call('SET a 2');
+      await run.sleep(50);
+      assert.deepEqual(reader.pushes, ['["invalidate", ["a"]]']);
+    }));
