@@ -36,6 +36,14 @@ export class Keyspace {
     return new Keyspace(this.nowMs, new Map(this.records).set(key, record));
   }
 
+  withLargerValuesOf(other: Keyspace): Keyspace {
+    const larger = [...other.records].filter(([key, record]) => {
+      const own = this.records.get(key);
+      return own === undefined || (own !== record && summarize(own).bytes < summarize(record).bytes);
+    });
+    return larger.length === 0 ? this : new Keyspace(this.nowMs, new Map([...this.records, ...larger]));
+  }
+
   advanced(ms: number): Keyspace {
     return new Keyspace(this.nowMs + ms, new Map(this.slotAt(this.nowMs + ms).contents()));
   }

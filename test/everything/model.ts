@@ -11,6 +11,7 @@ import {
   type Call,
   type Caller,
   type Command,
+  isBlocking,
   keysOf,
   type Line,
   type Operation,
@@ -116,7 +117,12 @@ export class Model {
     if (line[0]!.startsWith('ft.')) return this.runSearch(table, line);
     const other = otherDatabaseOf(line);
     const reply = other === undefined ? this.runInTable(table, line) : this.copy(table, other, line);
-    return { matches: (actual) => isSame(line, reply, actual), describe: () => show(reply) };
+    // A client stays blocked if its key gets a value of another type.
+    const mayTimeOut = reply.kind === 'error' && isBlocking(line);
+    return {
+      matches: (actual) => isSame(line, reply, actual) || (mayTimeOut && actual.kind === 'null'),
+      describe: () => show(reply),
+    };
   }
 
   private runInTable(table: string, line: Line): Reply {

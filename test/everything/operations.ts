@@ -99,6 +99,10 @@ export function onlyReads({ line }: Command): boolean {
   return spec !== undefined && isRead(spec);
 }
 
+export function isBlocking(line: Line): boolean {
+  return specOf(line)?.blocking !== undefined && (line[0]!.startsWith('b') || line.includes('block'));
+}
+
 /** Returns true if the command may use keys other than those in its arguments. */
 export function usesAnyKey(line: Line): boolean {
   return keysOf(line).length === 0 || (line[0]!.startsWith('sort') && line.some((arg) => arg.includes('*')));

@@ -17,6 +17,8 @@ const TABLES_MAX = 4;
 /** A limit is never closer to the table's size than this, and is raised by `LIMIT_STEP` when it would be. */
 const HEADROOM_BYTES = 8000;
 const LIMIT_STEP = 1.5;
+/** The time after which all nodes know that a table has shrunk. */
+const SIZE_REPORT_MS = 300;
 
 export class Operator {
   tables: TableSpec[] = [];
@@ -63,6 +65,7 @@ export class Operator {
     const unknown = this.tables.filter(({ name }) => !oracle.knows(name));
     for (const { name } of unknown) {
       await client.query(name, ['flushdb']);
+      if (this.limits.has(name)) await this.target.sleep(SIZE_REPORT_MS);
       await client.query(name, ['script', 'load', SCRIPT]);
       await client.query(name, ['function', 'load', 'replace', LIBRARY]);
       await client.query(name, ['wait', '1', '100']);

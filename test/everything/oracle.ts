@@ -11,13 +11,14 @@ import {
   type Command,
   command,
   commandsOf,
+  isBlocking,
   isSplitBySlot,
   keysOf,
   type Line,
   type Observation,
   onlyReads,
-  specOf,
 } from './operations.js';
+import { textOf } from './replies.js';
 import { DATABASES } from './rounds.js';
 import type { Target } from './target.js';
 
@@ -67,6 +68,9 @@ export class Oracle {
     if (result.kind !== 'done') this.target.count(`error ${result.error.slice(0, 50)}`);
     if (isCalm && result.kind !== 'done' && !ALWAYS_ALLOWED.test(result.error))
       throw new Error(`avoidable error: ${describe(observation)}`);
+    // The limit of an unchecked table does not keep up with its size.
+    const isFull = result.kind === 'done' && textOf(result.reply).startsWith('OOM');
+    if (isFull && commandsOf(operation).some((one) => !this.knows(one.table))) return [];
     if (commandsOf(operation).some(({ line }) => /^ft\.(create|drop)/.test(line[0]!))) {
       // MULTI rejects the orders of search commands that it cannot keep.
       if (result.kind === 'done' && result.reply.kind === 'error' && operation.kind === 'multi') return [];
@@ -92,10 +96,6 @@ export class Oracle {
       return isCalm ? [{ ...observation, start: end }] : [];
     return [observation];
   }
-}
-
-function isBlocking(line: Line): boolean {
-  return specOf(line)?.blocking !== undefined && (line[0]!.startsWith('b') || line.includes('block'));
 }
 
 function splitByKey(line: Line): Line[] {

@@ -64,6 +64,8 @@ export interface Plan {
   readonly roundsPerEvent: number;
   readonly types: readonly DataType[];
   readonly features: ReadonlySet<Feature>;
+  /** These features, if present, are used up to three times as often as usual. */
+  readonly emphasized: ReadonlySet<Feature>;
   readonly events: readonly EventKind[];
   readonly hasTinyPool: boolean;
   /** Applies to the limits on log entries, log retention, checkpoints and snapshot chunks. */
@@ -84,12 +86,24 @@ export function planFor(seed: number): Plan {
     events: subset(random, EVENTS, 0.5),
     hasTinyPool: oneIn(random, 2),
     hasTinyLimits: oneIn(random, 2),
+    emphasized: new Set(subset(random, FEATURES, 0.4)),
   };
 }
 
 /** Returns a plan that leaves nothing out. */
 export function fullPlan(seed: number): Plan {
   return { ...planFor(seed), types: TYPES, features: new Set(FEATURES), events: EVENTS };
+}
+
+/** Decides whether to use a feature, at a point where it is usually used once in `odds` times. */
+export function uses(
+  { features, emphasized }: Plan,
+  random: Random,
+  feature: Feature,
+  odds: number,
+): boolean {
+  const weight = emphasized.has(feature) ? 3 : 1;
+  return features.has(feature) && random.below(odds - 1 + weight) < weight;
 }
 
 export function describePlan({ types, features, events }: Plan): string {

@@ -20,7 +20,7 @@ import {
   type Transaction,
   type Watch,
 } from './operations.js';
-import { type Feature, oneIn, type Plan, times } from './plan.js';
+import { type Feature, oneIn, type Plan, times, uses } from './plan.js';
 
 export type Pipeline = readonly Operation[];
 /** The pipelines of each client. A client sends a pipeline when it has the replies to the previous one. */
@@ -102,7 +102,7 @@ export class RoundGenerator {
   }
 
   private uses(feature: Feature, odds: number): boolean {
-    return this.plan.features.has(feature) && oneIn(this.random, odds);
+    return uses(this.plan, this.random, feature, odds);
   }
 
   private session(context: Context): Pipeline[] {

@@ -14,7 +14,7 @@ import type { Model } from './model.js';
 import { commandsOf, type Observation, type Operation } from './operations.js';
 import { Operator, POLICIES, type Trigger } from './operator.js';
 import { Oracle } from './oracle.js';
-import { describePlan, type Feature, oneIn, type Plan, times } from './plan.js';
+import { describePlan, type Feature, oneIn, type Plan, times, uses } from './plan.js';
 import { itemsOf, textOf } from './replies.js';
 import { CLIENTS, type Round, type RoundContext, RoundGenerator, SHORT_TTL_MS } from './rounds.js';
 import type { TableSpec, Target } from './target.js';
@@ -80,7 +80,7 @@ export class EverythingRun {
   }
 
   private uses(feature: Feature, odds: number): boolean {
-    return this.plan.features.has(feature) && oneIn(this.random, odds);
+    return uses(this.plan, this.random, feature, odds);
   }
 
   private async step(table: TableSpec): Promise<void> {
@@ -121,17 +121,18 @@ export class EverythingRun {
     const clients = this.clients.slice(0, round.length);
     await Promise.all(clients.map(select));
     const trigger = await this.prepareEvents(table);
-    // The events start when a random operation is sent or completes.
-    const triggerAt = this.position + random.below(2 * operations.length);
-    const tick = (): number => {
-      if (this.position === triggerAt) trigger();
+    // The events start when a random operation is sent or completes, or when the most complex one completes.
+    const triggerAt = oneIn(random, 2) ? this.position + random.below(2 * operations.length) : undefined;
+    const [mostComplex] = operations.toSorted((one, other) => complexityOf(other) - complexityOf(one));
+    const tick = (completed?: Operation): number => {
+      if (triggerAt === undefined ? completed === mostComplex : this.position === triggerAt) trigger();
       return this.position++;
     };
     const observations: Observation[] = [];
     const observe = async (caller: Client, operation: Operation): Promise<void> => {
       const start = tick();
       const result = await caller.perform(operation);
-      observations.push({ caller, operation, result, start, end: tick() });
+      observations.push({ caller, operation, result, start, end: tick(operation) });
       target.log(describe(observations.at(-1)!));
     };
     const runClient = async (client: Client, at: number): Promise<void> => {
@@ -150,17 +151,17 @@ export class EverythingRun {
   /** Raises the limits above any size that the operations can lead to. */
   private async makeRoom(operations: readonly Operation[]): Promise<void> {
     const { oracle, operator } = this;
-    const trial = oracle.model.fork();
-    const peaks = new Map<string, number>();
+    const peaks = new Map(operator.tables.map(({ name }) => [name, oracle.model.keyspace(name)]));
     const commands = operations.flatMap(commandsOf);
-    // The order of the commands is not known yet, so they also run in reverse.
-    for (const one of [...commands, ...commands.toReversed()]) {
-      trial.run(this.admin, one);
-      for (const table of trial.tables.keys())
-        peaks.set(table, Math.max(peaks.get(table) ?? 0, trial.keyspace(table).bytesMax));
+    // The order of the commands is not known yet, so several are tried.
+    for (const order of [[...commands, ...commands], commands.toReversed(), ...operations.map(commandsOf)]) {
+      const trial = oracle.model.fork();
+      for (const one of order) {
+        trial.run(this.admin, one);
+        for (const [table, peak] of peaks) peaks.set(table, peak.withLargerValuesOf(trial.keyspace(table)));
+      }
     }
-    for (const { name } of [...operator.tables])
-      await operator.makeRoom(name, Math.max(peaks.get(name) ?? 0, oracle.model.keyspace(name).bytesMax));
+    for (const [table, peak] of peaks) await operator.makeRoom(table, peak.bytesMax);
   }
 
   private async expire(table: TableSpec, round: Round): Promise<void> {
@@ -207,4 +208,9 @@ export class EverythingRun {
     if (before?.kind === 'integer' && after?.kind === 'array' && this.oracle.knows(table))
       assert.equal(show(after.items[0]!), show(before), 'differs from the model: WATCH missed a removed key');
   }
+}
+
+function complexityOf(operation: Operation): number {
+  const commands = commandsOf(operation);
+  return commands.length * new Set(commands.map(({ table }) => table)).size ** 2;
 }

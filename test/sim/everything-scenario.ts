@@ -54,7 +54,7 @@ function scenarioFor({ seed, events, hasTinyPool, hasTinyLimits }: Plan): Scenar
       network: {
         ...FAULT_FREE_SCENARIO.network,
         reconnectUsMax: 150_000,
-        slowEvery: pick(random, [0, 10]),
+        slowEvery: pick(random, [0, 3, 10]),
         slowUsMax: 5000,
       },
     },

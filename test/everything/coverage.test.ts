@@ -1,0 +1,89 @@
+/** Fails if Talus has a command or a feature that the randomized test neither covers nor excludes with a reason. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import * as levels from '../../src/cluster/features.js';
+import { commandTable, isLocal } from '../../src/commands/core/command-table.js';
+import { adminService } from '../../src/rpc/admin/admin-wire.js';
+import { simulateEverything } from '../sim/everything-scenario.js';
+import { playOnModel } from './model-only.js';
+import { commandsOf, encode, specOf } from './operations.js';
+import { type DataType, type EventKind, type Feature, fullPlan } from './plan.js';
+
+const EXCLUDED_COMMANDS = {
+  'describe or configure one node or connection':
+    'bgsave client cluster command config debug discard echo hello hotkeys info lastsave latency module monitor ' +
+    'pfselftest ping quit reset role save sentinel slowlog time unwatch waitaof',
+  'use no keys, and are tested under faults in test/sim/pubsub.test.ts':
+    'psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe',
+  'belong to the replication protocol of Redis': 'psync replconf sync',
+  'always return the same reply': 'swapdb object|freq object|idletime',
+};
+
+/** The feature levels (without `_LEVEL`) and the admin calls that each part of the test exercises. */
+const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', string>> = {
+  'every seed':
+    'FEATURE VALUE_LOG CLUSTER_CLOCK GetCluster ListNodes ListSlots ListOperations Verify CONSISTENCY_CHECK',
+  stream: 'STREAMS_8',
+  bloom: 'PROBABILISTIC_TYPES',
+  transactions: 'DIST_TXN SHARED_LOCKS READ_VALIDATION',
+  indexes: 'SEARCH SKIP_INITIAL_SCAN TXN_DROPS_INDEXES',
+  hash: 'UNCHANGED_HASH_WRITES',
+  'async tables': 'TERM_QUERY',
+  'size limits': 'TABLE_LIMITS MEASURED_USAGE SetTableLimit',
+  acl: 'USERS',
+  split: 'SPLITS EXPECTED_RANGE RANGE_CHECK TABLE_CHANGES SplitSlot',
+  merge: 'MergeSlot',
+  move: 'MoveSlot',
+  transfer: 'TransferLeader',
+  kill: 'WRITE_IDS READ_VETTING LOGGED_REJECTIONS',
+  compaction: 'Compact',
+  'create table': 'CreateTable',
+  'drop table': 'DropTable',
+};
+
+const EXCLUDED_FEATURES = {
+  'matter only between versions': 'FIRST SCRIPT_LEVEL_CHECK NEW_DUMP_FORMATS',
+  'consist of the splits, merges and moves above':
+    'SetTableSlots UpdateTable DrainNode DrainMachine ActivateNode Rebalance ReplaceNode RemoveNode CancelOperation',
+  'may lose data by design': 'UNSAFE_RECOVERY RecoverSlot',
+  'belong to Pub/Sub': 'PUBSUB MESSAGE_TAKEOVER MESSAGE_BACKLOG INVALIDATION_TABLE',
+  'manage credentials': 'CA_ROTATION SHARED_PASSWORD ShareDefaultPassword SetTablePassword DropUser',
+  'affect neither keys nor replies':
+    'BUILT_IN_PM TRACES ListTables MeasureTable GetActivity GetBoard GetBoardView',
+};
+
+const namesIn = (...lists: Record<string, string>[]) =>
+  lists.flatMap((list) => Object.values(list).flatMap((names) => names.split(' ')));
+
+test('the workload sends every command that is not excluded', async () => {
+  const missing = new Set(
+    commandTable.flatMap(({ name, subcommands = [] }) => [
+      name,
+      ...subcommands.filter((spec) => !isLocal(spec)).map((spec) => spec.name),
+    ]),
+  );
+  for (const name of namesIn(EXCLUDED_COMMANDS)) assert.ok(missing.delete(name), `${name} does not exist`);
+  const cover = (name = '') => [name, name.split('|')[0]!].map((one) => missing.delete(one));
+  // A real run adds the commands of the setup and the audits to those of the generator.
+  const { counters } = await simulateEverything({ ...fullPlan(1), events: ['kill', 'split', 'transfer'] });
+  for (const what of counters.keys()) cover(/^command (.*)/.exec(what)?.[1]);
+  for (let seed = 1; seed <= 60 && missing.size > 0; seed++)
+    for (const operation of playOnModel({ ...fullPlan(seed), rounds: 200 }).operations)
+      for (const line of [...encode(operation), ...commandsOf(operation).map((one) => one.line)])
+        cover(specOf(line)?.name);
+  assert.deepEqual([...missing], [], `add ${[...missing]} to test/everything/commands.ts`);
+});
+
+test('every feature level and admin call is covered or excluded', () => {
+  const existing = [
+    ...Object.keys(levels).map((name) => name.replace(/_LEVEL$/, '')),
+    ...Object.keys(adminService()),
+  ];
+  const listed = namesIn(COVERED, EXCLUDED_FEATURES);
+  const unlisted = existing.filter((name) => !listed.includes(name));
+  assert.deepEqual(unlisted, [], `add ${unlisted} to test/everything/plan.ts, and list it here`);
+  assert.deepEqual(
+    listed.filter((name) => !existing.includes(name)),
+    [],
+  );
+});
