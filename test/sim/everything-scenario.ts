@@ -25,6 +25,7 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 const RUN_US_MAX = 600_000_000;
 const SETTLE_MS_MAX = 30_000;
+const IN_FLIGHT_MS_MAX = 10;
 const CHANGE_MS_MAX = 2000;
 
 export function simulateEverything(
@@ -179,6 +180,16 @@ class SimTarget implements Target {
 
   kill(node: number): void {
     this.inject('crash', node);
+    if (this.random.below(4) === 0) return;
+    // The latest messages of a process usually die with it, in its own buffers.
+    const { network, machines } = this.sim;
+    const from = machines[node - 1]!.nodeId;
+    for (const { nodeId: to } of machines.filter(({ nodeId }) => nodeId !== from)) {
+      network.clog(from, to);
+      network.reset(from, to);
+      network.reset(to, from);
+      void this.sleep(IN_FLIGHT_MS_MAX).then(() => network.heal(from, to));
+    }
   }
 
   restart(node: number): void {
