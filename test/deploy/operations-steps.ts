@@ -35,6 +35,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   Downgrading: 'cluster/upgrade-first-release.long.ts',
   'Access control': 'cluster/passwords-and-tokens.long.ts',
   'Run several nodes on a machine': 'cli/local-nodes.long.ts',
+  'Search indexes': 'import-export/indexes.long.ts',
   Sizing: 'cluster/placement-options.long.ts',
 };
 
@@ -142,6 +143,14 @@ const TABLES_AND_USERS = [
     type('npx talus table drop 7 --yes'),
   ),
   ...section(
+    'Limit the size of a table',
+    type('npx talus table create sessions'),
+    awaitHealthy(),
+    quote('npx talus table limit sessions --size 500mb', { prints: /allkeys-lru/ }),
+    quote('npx talus table limit sessions --size none'),
+    type('npx talus table drop sessions --yes'),
+  ),
+  ...section(
     'Range-partitioned tables',
     quote('npx talus table create events'),
     type('npx talus table password events', { input: 'events-password' }),
@@ -201,6 +210,20 @@ const LIVE_IMPORT = section(
   type('redis-cli -p 9221 FLUSHDB'),
   quoteProcess('import', 'npx talus import redis://', /replication lag/),
   stop('import', 'SIGINT'),
+  stop('redis'),
+  readGreeting(2),
+);
+
+const SCAN_IMPORT = section(
+  'Import from Kvrocks, Pika or hosted Redis',
+  act((site) => {
+    const options =
+      "--bind 10.0.0.9 --port 6666 --save '' --requirepass old-password --rename-command PSYNC ''";
+    return site.start('redis', 5, `${requireDebian('redis-server')} ${options}`, /Ready to accept/);
+  }),
+  type('redis-cli -h 10.0.0.9 -p 6666 --pass old-password SET greeting hello', { prints: /OK/ }),
+  type('redis-cli -p 9221 FLUSHDB'),
+  quote('npx talus import redis://'),
   stop('redis'),
   readGreeting(2),
 );
@@ -535,7 +558,13 @@ export const SCENARIOS: Readonly<Record<string, readonly Step[]>> = {
   'tables, users, imports and backups': [
     ...THREE_MACHINES,
     ...TABLES_AND_USERS,
+    ...section(
+      'Rotate the cluster token',
+      type('npx talus ca rotate', { prints: /old cluster token is revoked/ }),
+      awaitHealthy(),
+    ),
     ...LIVE_IMPORT,
+    ...SCAN_IMPORT,
     ...RDB_FILES,
     ...BACKUPS,
     ...RESTORE_TABLE,

@@ -14,6 +14,7 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
     'deploy/service.long',
   ],
   'migrating-from-redis': [
+    'import-export/indexes.long',
     'import-export/live-import.long',
     'import-export/module-file.long',
     'import-export/scan.long',
