@@ -81,7 +81,8 @@ export class CorruptCluster {
       },
     });
     // After a backup, nodes retain the binlog up to its size limit, so there are old segments to corrupt.
-    await cluster.talusOutput('backup', join(cluster.directory, 'backup'));
+    const token = ['--cluster-token-file', join(cluster.dataDir, 'cluster-token')];
+    await cluster.talusOutput('backup', join(cluster.directory, 'backup'), ...token);
     const corrupt = new CorruptCluster(cluster, valueBytesMin);
     for (let round = 0; round < 12; round++) await corrupt.write();
     return corrupt;
