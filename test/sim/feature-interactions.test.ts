@@ -192,6 +192,14 @@ test('a late report from before a split evicts nothing', () =>
     assert.equal(await client.call('DBSIZE'), ':100');
   }));
 
+test('transactions that write and also read a whole table do not block each other', () =>
+  inCluster(2, async (run) => {
+    const [first, second] = [run.client(2), run.client(3)];
+    first.send('MULTI; SET b 1; DBSIZE; EXEC');
+    second.send('MULTI; SET a 1; DBSIZE; EXEC');
+    assert.deepEqual([await first.last(), await second.last()].sort(), ['[+OK, :1]', '[+OK, :2]']);
+  }));
+
 test('a transaction may contain invalid options, and SORT with patterns that span slots', () =>
   inCluster(2, async (run) => {
     const client = run.client(1);

@@ -97,6 +97,7 @@ const ATTEMPTS_BEFORE_DEADLINE = 8;
 const ATTEMPTS_BEFORE_WRITE_HOLD = 2;
 /** Delay before an attempt is repeated because a slot has changed. */
 const RETRY_DELAY_MS = 5;
+const ATTEMPTS_PER_RELEASE = 6;
 const KEYS_KEEP_CHANGING = error('TRYAGAIN the keys accessed by the command keep changing');
 const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB read limit');
 
@@ -150,13 +151,25 @@ export class TxnCoordinator {
       if (attempt > ATTEMPTS_BEFORE_DEADLINE && this.deps.env.monotonicMs() > this.deps.deadlineMs)
         return this.releaseAndReturn(singleReply(KEYS_KEEP_CHANGING));
       if (additionalLocks.size === 0) {
-        await pause(this.deps.env, RETRY_DELAY_MS);
+        failure = await this.backOff(attempt);
         continue;
       }
       this.requiredLocks = mergeLocks([this.requiredLocks, additionalLocks]);
       if (!(await this.locks.tryAcquireMore(additionalLocks))) failure = await this.lockAll();
     }
     return this.releaseAndReturn(failure);
+  }
+
+  /**
+   * Waits before a whole-slot read is repeated. Such a read fails while another transaction holds a lock in the
+   * slot, and that transaction may in turn be waiting for this one, so the locks are released from time to time.
+   */
+  private async backOff(attempt: number): Promise<Failure | undefined> {
+    const { env } = this.deps;
+    if (attempt % ATTEMPTS_PER_RELEASE !== 0) return void (await pause(env, RETRY_DELAY_MS));
+    this.locks.releaseAll();
+    await pause(env, RETRY_DELAY_MS * (1 + env.random.below(attempt)));
+    return this.lockAll();
   }
 
   private lockAll(): Promise<Failure | undefined> {
