@@ -114,7 +114,7 @@ export class Operator {
     const follower = replicas.find((other) => other !== leader) ?? node;
     const triggers: Partial<Record<EventKind, Trigger>> = {
       transfer: () => inBackground(target.transfer(name, slot, follower).then(note)),
-      kill: () => note(this.stop('kill', node)),
+      kill: () => note((oneIn(random, 3) ? replicas : [node]).every((victim) => this.stop('kill', victim))),
       restart: () => note(this.stop('restart', node)),
       compaction: () => note(void target.compact(node)),
       'create table': () => inBackground(this.createRandomTable().then(note)),

@@ -103,9 +103,11 @@ export class EverythingRun {
   /** Prepares up to two events. */
   private async prepareEvents(table: TableSpec): Promise<Trigger> {
     const triggers: Trigger[] = [];
+    // A kill is over in an instant, so it needs more attempts than the other events to hit a narrow window.
+    const events = this.plan.events.flatMap((kind) => (kind === 'kill' ? [kind, kind] : [kind]));
     const count = oneIn(this.random, this.plan.roundsPerEvent) ? pick(this.random, [1, 1, 2]) : 0;
     while (triggers.length < count)
-      triggers.push(await this.operator.prepare(pick(this.random, this.plan.events), table));
+      triggers.push(await this.operator.prepare(pick(this.random, events), table));
     return () => {
       for (const trigger of triggers.splice(0)) trigger();
     };
@@ -122,7 +124,7 @@ export class EverythingRun {
     await Promise.all(clients.map(select));
     const trigger = await this.prepareEvents(table);
     // The events start when a random operation is sent or completes, or when the most complex one completes.
-    const triggerAt = oneIn(random, 2) ? this.position + random.below(2 * operations.length) : undefined;
+    const triggerAt = oneIn(random, 3) ? this.position + random.below(2 * operations.length) : undefined;
     const [mostComplex] = operations.toSorted((one, other) => complexityOf(other) - complexityOf(one));
     const tick = (completed?: Operation): number => {
       if (triggerAt === undefined ? completed === mostComplex : this.position === triggerAt) trigger();

@@ -34,7 +34,10 @@ if (scenarioKind === 'disks') {
           misroutes: scenarioKind === 'routing',
         } as const)
       : ({ form: 'long', changesMembers: scenarioKind === 'members' } as const);
-  const options = scenarioKind === 'failover' ? { failsOver: true } : { ...form, testsEverything: scenarioKind === 'everything' };
+  const options =
+    scenarioKind === 'failover'
+      ? { failsOver: true }
+      : { ...form, testsEverything: scenarioKind === 'everything' };
   await runBatch({
     jobs: createJobs(1, seeds, FOCUSED_SCENARIOS.has(scenarioKind) ? { focus: scenarioKind } : options, 0),
     workers: 1,

@@ -48,14 +48,7 @@ export const packageRoot = ((): string => {
 })();
 
 const MUTANTS_DIRECTORY = join(packageRoot, 'test/sim/mutants');
-const COPIED = [
-  'src',
-  'test',
-  'testkit',
-  'jepsen-style',
-  'proto',
-  'package.json',
-];
+const COPIED = ['src', 'test', 'testkit', 'jepsen-style', 'proto', 'package.json'];
 /** Disables the compiler checks that a mutant may violate. */
 const RELAXED_COMPILER_FLAGS = ['--noUnusedLocals', 'false', '--noUnusedParameters', 'false'];
 /** A larger young generation avoids most of the simulator's garbage collections. */
