@@ -478,3 +478,19 @@ test('no message is lost or repeated while the nodes learn of an upgrade, in eit
     );
   }
 });
+
+test('matching a long backlog against many patterns does not block the event loop', async () => {
+  const [mesh, subscriber] = await subscribedPair();
+  const publisher = mesh.nodes.get(2)!;
+  mesh.disconnect(1, 2);
+  for (let count = 0; count < 1000; count++) void publisher.publish(topic('other'), Buffer.alloc(0));
+  await mesh.publish(2, topic('c'), 'missed');
+  await mesh.subscribe(1, subscriber, ...Array.from({ length: 900 }, (_, at) => topic(`${at}*`, 'pattern')));
+  mesh.clock.env(0).env.defer(() => {
+    subscriber.messages.push('other work');
+    void publisher.publish(topic('c'), Buffer.from('newer'));
+  });
+  mesh.connect(1, 2);
+  await mesh.settle(1);
+  assert.deepEqual(subscriber.messages, ['other work', 'message c missed', 'message c newer']);
+});

@@ -27,6 +27,8 @@ const MESSAGE_OVERHEAD_BYTES = 128;
 const SKIPPED_BYTES_MAX = BACKLOG_BYTES_MAX / 16;
 /** Delay before retrying when a frame could not be sent. */
 const RETRY_MS = 100;
+/** Limits the comparisons of retained messages with a peer's patterns in one iteration of the event loop. */
+const COMPARISONS_PER_SLICE_MAX = 200_000;
 
 interface RetainedMessage {
   readonly topic: Topic;
@@ -43,6 +45,8 @@ interface Reader {
   seq: number;
   /** The size of the messages that were skipped since the peer last learned its position. */
   skippedBytes: number;
+  /** True between two slices of a long replay. */
+  isYielding?: boolean;
 }
 
 export class Backlog {
@@ -55,7 +59,7 @@ export class Backlog {
   private retryTimer: Timer | undefined;
 
   constructor(
-    private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
+    private readonly env: Pick<Env, 'after' | 'defer' | 'monotonicMs'>,
     private readonly id: number,
     private readonly send: (to: NodeId, frame: PubSubFrame) => boolean,
   ) {}
@@ -65,7 +69,7 @@ export class Backlog {
     const message = { topic, frame: toLatin1(frame), atMs: this.env.monotonicMs() };
     this.messages.push(message);
     this.bytes += sizeOf(message);
-    // Readers that are further behind wait for the retry timer.
+    // Readers that are further behind wait for the retry timer, or for their next slice.
     for (const reader of this.readers.values())
       if (reader.seq === this.lastSeq - 1) this.feed(reader, message.atMs);
     while (this.bytes > BACKLOG_BYTES_MAX) {
@@ -104,19 +108,35 @@ export class Backlog {
     return this.evictedSeq + this.messages.length;
   }
 
-  private feed(reader: Reader, nowMs: number): void {
-    if (this.sendPending(reader, nowMs)) return;
+  private feed(reader: Reader, nowMs: number, extraMessages = 0): void {
+    if (reader.isYielding) return;
+    const sliceMessages = Math.ceil(COMPARISONS_PER_SLICE_MAX / (1 + reader.topics.counts.pattern));
+    if (this.sendPending(reader, nowMs, sliceMessages + extraMessages)) {
+      if (reader.seq < this.lastSeq) this.deferNextSlice(reader);
+      return;
+    }
     this.retryTimer ??= this.env.after(RETRY_MS, () => {
       this.retryTimer = undefined;
       for (const other of this.readers.values()) this.feed(other, this.env.monotonicMs());
     });
   }
 
+  /** The slice grows by the messages that are published in the meantime, so that the reader always catches up. */
+  private deferNextSlice(reader: Reader): void {
+    const { lastSeq } = this;
+    reader.isYielding = true;
+    this.env.defer(() => {
+      reader.isYielding = false;
+      if (this.readers.get(reader.nodeId) === reader)
+        this.feed(reader, this.env.monotonicMs(), this.lastSeq - lastSeq);
+    });
+  }
+
   /** Returns false if a frame could not be sent. */
-  private sendPending(reader: Reader, nowMs: number): boolean {
-    while (this.sendPositionIfDue(reader, nowMs)) {
+  private sendPending(reader: Reader, nowMs: number, messagesMax: number): boolean {
+    for (let count = 0; this.sendPositionIfDue(reader, nowMs); count++) {
       const message = this.messages.at(reader.seq - this.evictedSeq);
-      if (message === undefined) return true;
+      if (message === undefined || count === messagesMax) return true;
       const seq = reader.seq + 1;
       if (reader.topics.matches(message.topic)) {
         const [ageMs, payload] = [Math.floor(nowMs - message.atMs), fromLatin1(message.frame)];
