@@ -111,6 +111,29 @@ test('a scan of Talus reads the table that the user name selects, and otherwise 
   await target.query('SET', 'key', 'value');
   const scan = (url: string, database: string): Promise<CliOutcome> =>
     runCli('import', url, '--scan', '--state-dir', stateDirectory, '--to', to, '--table', database);
-  assert.match((await scan(`redis://${table}@${to}`, '1')).stdout, /imported and verified 1 key\n/);
+  const { stdout, stderr } = await scan(`redis://${table}@${to}`, '1');
+  assert.match(stdout, /imported and verified 1 key\n/);
+  assert.doesNotMatch(stderr, /not imported: table/);
   assert.match((await scan(`redis://${to}`, '2')).stderr, new RegExp(`not imported: table ${table} `));
+});
+
+test('a live import that fails its final size check restores the expiry times', { skip }, async (context) => {
+  const { source, target, run } = await prepare(context, 1_000_000);
+  await target.query('SET', 'existing', 'x'.repeat(930_000));
+  await source.query('FLUSHALL');
+  for (const key of ['a', 'b', 'c']) await source.query('SET', key, 'x'.repeat(9000), 'EX', '3600');
+  const { code, stderr } = await run('live', '--merge');
+  assert.equal(code, 1);
+  assert.match(stderr, /does not fit/);
+  assert.equal(await target.query('PEXPIRETIME', 'a'), await source.query('PEXPIRETIME', 'a'), stderr);
+  assert.equal(await target.query('DBSIZE'), 4);
+});
+
+test('a scan of Talus as an ACL user warns about named tables', { skip }, async (context) => {
+  const { target, table, stateDirectory } = await prepare(context);
+  await target.query('SET', 'key', 'value');
+  await target.query('ACL', 'SETUSER', 'mover', 'on', '>secret', '+@all', '~*');
+  const flags = ['--scan', '--state-dir', stateDirectory, '--to', to, '--table', '3'];
+  const { stderr } = await runCli('import', `redis://mover:secret@${to}`, ...flags);
+  assert.match(stderr, new RegExp(`not imported: table ${table} `));
 });

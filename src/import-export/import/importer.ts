@@ -148,12 +148,15 @@ export class Importer {
   async finish(): Promise<void> {
     const { target, tables, env } = this.deps;
     await tables.prepareForFunctions(this.options.firstTable);
+    // The size is checked before any key can expire. A table that is too full must still get its real expiries.
+    const sizeError = await target.confirmStored().catch((error: Error) => error);
     await target.finish();
     if (this.options.isLive)
       for (const table of tables.all)
         await restoreExpiries(this.client, env, table, target.hasDeferredFieldExpiries);
     for (const indexImport of this.indexImports) await indexImport.finish();
     this.close();
+    if (sizeError !== undefined) throw sizeError;
   }
 
   /** Returns the size of the largest argument that the target accepts, or undefined if CONFIG is not permitted. */

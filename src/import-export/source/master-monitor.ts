@@ -53,14 +53,23 @@ export class MasterMonitor {
       .filter((name) => name !== 'default');
   }
 
+  /** Returns the database, or the id of the named table, in which connections start. Assumes 0 if that is unknown. */
+  async initialDatabase(): Promise<number> {
+    return Number(/ db=(\d+)/.exec(await this.query('CLIENT', 'INFO'))?.[1] ?? 0);
+  }
+
   async isClusterNode(): Promise<boolean> {
     return /^(?:redis|server)_mode:cluster/m.test(await this.info('server'));
   }
 
-  private async info(section: string): Promise<string> {
+  private info(section: string): Promise<string> {
+    return this.query('INFO', section);
+  }
+
+  private async query(...argv: readonly string[]): Promise<string> {
     try {
       this.client ??= await ReconnectingClient.open({ ...this.address, database: undefined });
-      const [info] = await this.client.sendAll([['INFO', section]]);
+      const [info] = await this.client.sendAll([argv]);
       return replyText(info) ?? '';
     } catch {
       return '';

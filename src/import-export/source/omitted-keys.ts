@@ -26,9 +26,10 @@ export async function describeOmittedKeys(scope: ImportScope): Promise<readonly 
         keysByDatabase.set(database, (keysByDatabase.get(database) ?? 0) + keys);
     if (!scope.isWholeCluster && (await monitor.isClusterNode()))
       warnings.add('the source is a node of a cluster; use --cluster to import the keys of all its masters');
-    // A user name selects one table of a Talus source, and so expresses that the others are not wanted.
-    if ((address.user ?? 'default') === 'default')
-      for (const table of await monitor.namedTables())
+    const tables = await monitor.namedTables();
+    // A user that starts in another table of a Talus source expresses that only that table is wanted.
+    if (tables.length > 0 && (await monitor.initialDatabase()) === 0)
+      for (const table of tables)
         warnings.add(
           `not imported: table ${table} of the source (import it separately, with its name as the user)`,
         );

@@ -108,7 +108,7 @@ export class ImportTarget {
 
   /** Waits for all writes, deletes the marker keys, and closes the connections. */
   async finish(): Promise<void> {
-    await this.confirmStored();
+    await this.drained();
     const markerKeys = [...this.writers, this.crossSlotWriter].map(({ markerKey }) => markerKey);
     for (const database of this.databases)
       await this.crossSlotWriter.runWithoutTransaction(database, ['UNLINK', ...markerKeys]);
