@@ -128,6 +128,12 @@ export class Connection {
     this.parser.authenticated = authenticated;
   }
 
+  /** Applies the limits of an unauthenticated client, but with another limit on the number of arguments. */
+  limitRequests(argumentsMax: number): void {
+    this.authenticated = false;
+    this.parser.limits = { ...this.parser.limits, unauthenticatedMultibulkMax: argumentsMax };
+  }
+
   /**
    * Sends a push message after the replies that are ready, and never in the middle of one. If `afterPending`
    * is set, it also waits for the replies of all requests in flight.

@@ -75,6 +75,12 @@ test('the port runs no data command and delivers no client message', async () =>
   );
 });
 
+test('one command can subscribe to many events', async () => {
+  const argv = ['SUBSCRIBE', ...Array.from({ length: 64 }, (_, at) => `+event${at}`)];
+  const lines = [`*${argv.length}`, ...argv.flatMap((arg) => [`$${arg.length}`, arg])];
+  assert.match(await connect(new SessionHarness(DEFAULT))(...lines), /\+event63\|:64$/);
+});
+
 test('a configured password is required', async () => {
   const harness = new SessionHarness(DEFAULT);
   const send = connect(harness, 'sesame');

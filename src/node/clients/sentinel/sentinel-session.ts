@@ -42,8 +42,8 @@ export class SentinelSession implements RequestHandler, SentinelClient, Subscrib
     private readonly connection: Connection,
   ) {
     this.isAuthenticated = !sentinel.hasPassword;
-    // No command of this port needs more than the small request limits of an unauthenticated client.
-    connection.authenticated = false;
+    // The longest command of this port is SUBSCRIBE.
+    connection.limitRequests(1 + SUBSCRIPTIONS_MAX);
   }
 
   execute(argv: Args, respond: ReplyCallback): 'hold' {
