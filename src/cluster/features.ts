@@ -94,6 +94,8 @@ export const TABLE_LIMITS_LEVEL = 7;
 export const MEASURED_USAGE_LEVEL = 8;
 /** Nodes below this level let every client use a table that has no password of its own. */
 export const SHARED_PASSWORD_LEVEL = 8;
+/** Lasting risks that older versions did not report would stop a rolling upgrade, which waits until there are none. */
+export const ADVISORY_RISKS_LEVEL = 8;
 /** Nodes below this level can neither request nor resend the Pub/Sub messages that a peer has missed. */
 export const MESSAGE_BACKLOG_LEVEL = 8;
 /** Nodes below this level cannot read a client tracking invalidation that names its table. */

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { desiredMembers, desiredNodeIds, hasMember } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import type { Operation } from '../../src/pm/operations/operation.js';
@@ -80,6 +81,10 @@ class Cluster {
       this.arrivalsMax = Math.max(this.arrivalsMax, arriving.length);
     }
   }
+}
+
+function inZones(zones: string, featureLevel = FEATURE_LEVEL): readonly NodeOptions[] {
+  return [...zones].map((zone) => ({ zone, featureLevel }));
 }
 
 test('a drained node gives up all its replicas a few at a time and receives no new ones', async () => {
@@ -266,7 +271,7 @@ test('a drain is rejected if no other node can take the replicas', async () => {
 });
 
 test('replicas that share a zone are reported until a rebalance has separated them', async () => {
-  const cluster = await Cluster.start([...'xxyzx'].map((zone) => ({ zone })));
+  const cluster = await Cluster.start(inZones('xxyzx'));
   assert.match(
     cluster.risks.join(),
     /^colocated: table default, slots 0-15: 2 of 3 replicas share zone "x".*rebalance/,
@@ -279,9 +284,14 @@ test('replicas that share a zone are reported until a rebalance has separated th
 
 test('a quorum in one of two zones is reported, but a single zone is not', async () => {
   const risksIn = async (zones: string): Promise<string> =>
-    (await Cluster.start([...zones].map((zone) => ({ zone })))).risks.join();
+    (await Cluster.start(inZones(zones))).risks.join();
   assert.match(await risksIn('xxyyy'), /^few-zones: .*zone "x", whose failure would cause a loss of quorum/);
   assert.equal(await risksIn('xxxxx'), '');
+});
+
+test('advice about zones does not hold up a rolling upgrade, which waits until there are no risks', async () => {
+  const cluster = await Cluster.start(inZones('xxyyy', 7));
+  assert.deepEqual(cluster.risks, []);
 });
 
 test('the replicas of a drained node leave its machine if they can', async () => {
