@@ -82,7 +82,8 @@ export class CorruptCluster {
     });
     // After a backup, nodes retain the binlog up to its size limit, so there are old segments to corrupt.
     const token = ['--cluster-token-file', join(cluster.dataDir, 'cluster-token')];
-    await cluster.talusOutput('backup', join(cluster.directory, 'backup'), ...token);
+    const backup = await cluster.talus('backup', join(cluster.directory, 'backup'), ...token);
+    assert.equal(backup.code, 0, backup.stderr);
     const corrupt = new CorruptCluster(cluster, valueBytesMin);
     for (let round = 0; round < 12; round++) await corrupt.write();
     return corrupt;
