@@ -26,6 +26,10 @@ interface Example {
 const EXAMPLES: Readonly<Record<string, Example>> = {
   GetCluster: { request: {}, replies: /"clusterId"/ },
   ListNodes: { request: {}, replies: /"name":\s*"node-4"/ },
+  Verify: { request: { table: 'default' }, replies: /"slotsDone":\s*16/ },
+  Compact: { request: { node: 'node-1' }, replies: /"done":\s*true/ },
+  // The table is empty, and fields that are zero are omitted.
+  MeasureTable: { request: { name: 'default' }, replies: /^\{\}$/m },
   CreateTable: { request: { name: 'orders', slots: 2 }, replies: /"name":\s*"orders"/ },
   ListTables: { request: {}, replies: /"name":\s*"orders"/ },
   ListSlots: { request: { table: 'orders', pageSize: 1 }, replies: /"nextPageToken":\s*"1"/ },
@@ -64,6 +68,10 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
   },
   ReplaceNode: { request: { node: 'node-1', by: 'node-1' }, replies: /cannot replace itself/ },
   RemoveNode: { request: { node: 'node-1' }, replies: /node \d \(node-1\) is still running/ },
+  DrainMachine: { request: { machine: 'nowhere' }, replies: /machine.*nowhere/ },
+  SplitSlot: { request: { table: 'default', slot: 99 }, replies: /slot.*99/ },
+  MergeSlot: { request: { table: 'default', slot: 99 }, replies: /slot.*99/ },
+  SetTableSlots: { request: { table: 'default', slots: 17 }, replies: /"operation"/ },
 };
 
 const cluster = await clusterForFile({ args: SEVERAL_SLOTS, nodes: 4 });
