@@ -76,7 +76,7 @@ import { Forwarder } from './routing/forwarder.js';
 import { LeaderCache } from './routing/leader-cache.js';
 import { Router } from './routing/router.js';
 import { SessionQueue } from './routing/session-queue.js';
-import type { NodeObserver, NodeRuntime } from './runtime.js';
+import { type NodeObserver, type NodeRuntime, withStateNotifications } from './runtime.js';
 import { IndexMaintenance } from './search/index-maintenance.js';
 import { Tracer } from './stats/tracer.js';
 import { memberNodeIds, peerAddresses } from './topology/members.js';
@@ -87,21 +87,6 @@ import { DistTxnManager } from './txn/dist-txn-manager.js';
 import { findUnresolvedTables } from './txn/dropping-tables.js';
 
 export type { Identity };
-
-/** Wraps `observer` so that `notify` is also called for each applied entry and installed snapshot. */
-function withStateNotifications(observer: NodeObserver, notify: (slot: NodeSlot) => void): NodeObserver {
-  return {
-    ...observer,
-    entryApplied: (slot, entry) => {
-      notify(slot);
-      observer.entryApplied?.(slot, entry);
-    },
-    snapshotInstalled: (slot) => {
-      notify(slot);
-      observer.snapshotInstalled?.(slot);
-    },
-  };
-}
 
 /**
  * A running node: its storage, its slot replicas, request routing, and the connections to its peers and to
