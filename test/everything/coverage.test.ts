@@ -49,7 +49,7 @@ const EXCLUDED_FEATURES = {
   'belong to Pub/Sub': 'PUBSUB MESSAGE_TAKEOVER MESSAGE_BACKLOG INVALIDATION_TABLE',
   'manage credentials': 'CA_ROTATION SHARED_PASSWORD ShareDefaultPassword SetTablePassword DropUser',
   'affect neither keys nor replies':
-    'BUILT_IN_PM TRACES ListTables MeasureTable GetActivity GetBoard GetBoardView',
+    'ADVISORY_RISKS BUILT_IN_PM TRACES ListTables MeasureTable GetActivity GetBoard GetBoardView',
 };
 
 const namesIn = (...lists: Record<string, string>[]) =>
