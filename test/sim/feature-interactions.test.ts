@@ -119,6 +119,29 @@ for (const asyncWrite of ['MSET x 1 y 2', `EVAL ${INCR_UNDECLARED} 1 x x`])
       assert.ok(value === '"10"' || reply.startsWith('-UNCERTAIN'), `${reply}, and then ${value}`);
     }));
 
+for (const failing of [0, 1])
+  test(`a transaction across the slots of an async table survives whole if slot ${failing} loses its leader`, () =>
+    inCluster(1, async (run) => {
+      await run.createTable({ name: 'cache', mode: 'async', slots: 2 });
+      await run.moveLeader(
+        run.sim.placement.topology!.tables.at(-1)!.groups[1]!.groupId,
+        run.sim.machines[1]!,
+      );
+      const client = run.client(3);
+      await client.call('SELECT cache; GET a; GET b');
+      const leader = run.sim.machines[failing]!;
+      run.impair('stall', ['sync'], leader);
+      client.send('MULTI; SET b 1; SET {b}2 1; SET a 1; EXEC');
+      await run.sleep(50);
+      run.crash(leader, 'drop');
+      const reply = await client.last();
+      await run.sleep(2000);
+      await run.recover();
+      const [a, b] = [await client.call('GET a'), await client.call('GET b')];
+      assert.equal(a, b);
+      assert.ok(a === '"1"' || reply.startsWith('-'), `${reply}, and then ${a}`);
+    }));
+
 for (const isUncommitted of [false, true])
   test(`a lock ends if the table of its coordinator is dropped ${isUncommitted ? 'before' : 'after'} the commit`, () =>
     inCluster(1, async (run) => {

@@ -39,7 +39,6 @@ import { commitReplies } from './commit-replies.js';
 import { CommitResolver } from './commit-resolver.js';
 import { publishNotices, TxnCoordinator, type TxnCoordinatorDeps, toRejection } from './coordinator.js';
 import { DistTxnQueue, type QueuedDistTxn } from './dist-txn-queue.js';
-import { whenDurable } from './durable-commit.js';
 import { OptimisticRead } from './optimistic-read.js';
 import { OrphanLocks, SWEEP_INTERVAL_MS } from './orphan-locks.js';
 import { formatTxnId, isGroupOfTxnGone, spansTables } from './txn-id.js';
@@ -326,8 +325,7 @@ export class DistTxnManager implements DistTxnDriver {
           // but its client gets `unknown` on time.
           commitTimer = env.after(node.router.settings.requestTimeoutMs, () => complete({ kind: 'unknown' }));
           const { proposalBytesMax } = coordinator.slot.settings.raft;
-          const applied = sender.commit(command, commitReplies(txns, replies, proposalBytesMax));
-          return whenDurable(coordinator.slot, coordinatorDeps.topology, command, applied);
+          return sender.commit(command, commitReplies(txns, replies, proposalBytesMax));
         },
         resolve: (others) => this.resolver.resolve(id, coordinatorDeps.coordinator, others),
       });

@@ -66,8 +66,6 @@ export class OrphanLocks {
     } = slot;
     for (const txnId of listTxnRecords(internal)) {
       this.activeReplicas.markActive(slot);
-      // The commit of a transaction that is still in progress may not be durable yet.
-      if (this.isInProgress(txnId)) continue;
       this.resolver.resolve(txnId, descriptor.groupId, decodeTxnRecord(internal.get(txnRecordName(txnId))!));
     }
   }

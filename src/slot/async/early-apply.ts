@@ -10,6 +10,8 @@
  * Invariants:
  * - An entry is applied before it commits only if this replica appended it as leader of the current term, and
  *   only once it is in the binlog file.
+ * - The steps of two-phase commit are applied only once committed. Losing one would break the atomicity of its
+ *   transaction, which may include quorum tables.
  * - The Raft log is authoritative. As soon as it lacks an applied entry, the state is not used until it has
  *   been rolled back.
  */
@@ -24,9 +26,11 @@ import type { Applier, LogPosition } from '../apply/applier.js';
 import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import type { Freezer } from '../checkpoint/freezer.js';
 import type { StoredState } from '../checkpoint/stored-states.js';
+import { bindsOtherSlots } from '../model/internal-commands.js';
 import { keysOfBody } from '../model/request-body.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import type { StateMachine } from '../model/state-machine.js';
+import type { RequestTracker } from '../requests/request-tracker.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from '../state/pool/resident.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type LostWriteCount, LostWrites } from './lost-writes.js';
@@ -44,6 +48,7 @@ export interface EarlyApplyDeps {
   readonly stateMachine: Pick<StateMachine<unknown>, 'keys'>;
   readonly disks: { readonly engine: Engine; readonly checkpointer: Pick<Checkpointer, 'exclusive'> };
   readonly raft: Raft;
+  readonly requests: Pick<RequestTracker<unknown>, 'writesOf'>;
   readonly state: SlotState;
   readonly clock: SlotClock;
   readonly applier: Pick<
@@ -96,14 +101,21 @@ export class EarlyApply {
       records.push({ kind: 'led', replicaId, terms });
     }
     const isOnlyEntries = status === undefined && messagesAfterSave.length === 0 && entries.length > 0;
-    // A membership change is synced immediately, because more than one client's reply depends on it.
-    const mayDeferSync = isOnlyEntries && !entries.some(({ kind }) => kind === 'configuration');
-    if (!mayDeferSync || raft.status.role !== 'leader') {
+    const needsQuorum = entries.some((entry) => this.needsQuorum(entry));
+    if (needsQuorum) raft.flushAppends();
+    if (!isOnlyEntries || needsQuorum || raft.status.role !== 'leader') {
       pushAll(batch.records, records);
       return;
     }
     batch.addWithDeferredSync(records);
     batch.afterWrite.push(() => this.onWritten(entries));
+  }
+
+  /** Returns true if more than one client's reply depends on the entry, which is then replicated synchronously. */
+  private needsQuorum(entry: BinlogEntry): boolean {
+    if (entry.kind === 'configuration') return true;
+    const writes = this.deps.requests.writesOf(entry) ?? [];
+    return writes.some(({ request: { body } }) => body.kind === 'step' && bindsOtherSlots(body.command));
   }
 
   /**

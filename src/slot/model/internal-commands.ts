@@ -274,6 +274,11 @@ export function coversWholeSlot({ kind }: InternalCommand): boolean {
   return kind === 'listKeys' || kind === 'compareSlot' || kind === 'search' || kind === 'index';
 }
 
+/** Returns true if other slots rely on this step of two-phase commit as soon as it is acknowledged. */
+export function bindsOtherSlots({ kind }: InternalCommand): boolean {
+  return kind === 'lock' || kind === 'commit' || kind === 'finish';
+}
+
 /** Returns the id of the transaction whose locks this command releases, if any. */
 export function releasedTxnId(command: InternalCommand): string | undefined {
   return command.kind === 'commit' || command.kind === 'finish' ? command.txnId : undefined;
