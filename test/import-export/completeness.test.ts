@@ -10,6 +10,7 @@ import { clusterForFile } from '../../testkit/fixtures.js';
 import { type CliOutcome, runCli } from '../../testkit/in-process-cli.js';
 import { startRedis } from '../../testkit/redis-server.js';
 import { RespClient } from '../../testkit/resp-client.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 const KINDS = ['file', 'live', 'scan'] as const;
 const KEYS = 1000;
@@ -136,4 +137,20 @@ test('a scan of Talus as an ACL user warns about named tables', { skip }, async 
   const flags = ['--scan', '--state-dir', stateDirectory, '--to', to, '--table', '3'];
   const { stderr } = await runCli('import', `redis://mover:secret@${to}`, ...flags);
   assert.match(stderr, new RegExp(`not imported: table ${table} `));
+});
+
+test('a scan of all databases does not take the table of its user for database 0', async (context) => {
+  const other = await TalusCluster.start({ nodes: 1, args: ['--manager'] });
+  context.after(() => other.stop());
+  assert.equal((await runCli('table', 'create', 'orders', '--pm', other.pmAddress)).code, 0);
+  const [source, target] = [await other.connect(), await cluster.connect()];
+  for (const client of [source, target]) context.after(() => client.close());
+  await source.query('SET', 'origin', 'database 0');
+  await source.query('SELECT', 'orders');
+  await source.query('SET', 'origin', 'orders');
+  const flags = ['--scan', '--all-databases', '--state-dir', temporaryDirectory(context), '--to', to];
+  const { code, stderr } = await runCli('import', `redis://orders@127.0.0.1:${other.port}`, ...flags);
+  assert.equal(code, 0, stderr);
+  assert.equal(await target.query('GET', 'origin'), 'database 0');
+  assert.match(stderr, /not imported: table orders /);
 });

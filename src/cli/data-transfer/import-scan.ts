@@ -39,10 +39,11 @@ export async function importByScanning(
   const { from, masters, to } = endpoints;
   const stateDirectory = resolve(expandPath(flags.stateDir ?? defaultStateDirectory(from, flags)));
   const databases = flags.allDatabases ? await listDatabases(masters) : [Number(from.database ?? 0)];
+  // Some servers reject SELECT, and a Talus user starts in its own table, so database 0 is normally not selected.
+  const selectsZero = flags.allDatabases && (await initialDatabase(masters[0]!)) !== 0;
   const onProgress = (progress: ScanProgress): void => progressLine.update(() => formatProgress(progress));
   const imports = databases.map((database) => {
-    // Some servers reject SELECT, and a Talus user starts in its own table, so database 0 is not selected.
-    const selected = database === 0 ? undefined : String(database);
+    const selected = database === 0 && !selectsZero ? undefined : String(database);
     const sources = masters.map((master) => ({
       ...master,
       address: { ...master.address, database: selected },
@@ -86,6 +87,12 @@ async function listDatabases(masters: readonly Master[]): Promise<readonly numbe
       'INFO keyspace on the source failed or lists no databases: import each database separately',
     );
   return [...databases];
+}
+
+async function initialDatabase({ address }: Master): Promise<number> {
+  const { MasterMonitor } = await import('../../import-export/source/master-monitor.js');
+  const monitor = new MasterMonitor(address);
+  return monitor.initialDatabase().finally(() => monitor.close());
 }
 
 async function claimTables(importer: Importer, imports: readonly ScanImport[]): Promise<void> {

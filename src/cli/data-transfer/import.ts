@@ -126,7 +126,12 @@ async function importServer(
     includesDatabase: (database: number) => boolean,
     ifUnknown: readonly string[],
   ): Promise<void> => {
-    const scope = { masters, isWholeCluster: options.cluster === true, includesDatabase };
+    const scope = {
+      masters,
+      isWholeCluster: options.cluster === true,
+      isAllDatabases: options.allDatabases === true,
+      includesDatabase,
+    };
     for (const text of (await describeOmittedKeys(scope)) ?? ifUnknown)
       progressLine.print(`warning: ${text}`);
   };

@@ -7,6 +7,7 @@ export interface ImportScope {
   readonly masters: readonly Master[];
   /** True if `masters` are all masters of a cluster. */
   readonly isWholeCluster: boolean;
+  readonly isAllDatabases: boolean;
   includesDatabase(database: number): boolean;
 }
 
@@ -28,7 +29,7 @@ export async function describeOmittedKeys(scope: ImportScope): Promise<readonly 
       warnings.add('the source is a node of a cluster; use --cluster to import the keys of all its masters');
     const tables = await monitor.namedTables();
     // A user that starts in another table of a Talus source expresses that only that table is wanted.
-    if (tables.length > 0 && (await monitor.initialDatabase()) === 0)
+    if (tables.length > 0 && (scope.isAllDatabases || (await monitor.initialDatabase()) === 0))
       for (const table of tables)
         warnings.add(
           `not imported: table ${table} of the source (import it separately, with its name as the user)`,
