@@ -108,6 +108,8 @@ export const SKIP_INITIAL_SCAN_LEVEL = 8;
 export const TXN_DROPS_INDEXES_LEVEL = 8;
 /** From this level on, setting a hash field to its current value counts as a write of the key. */
 export const UNCHANGED_HASH_WRITES_LEVEL = 8;
+/** From this level on, `SORT` in a script claims all keys that may match its patterns. */
+export const PATTERN_CLAIMS_LEVEL = 8;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

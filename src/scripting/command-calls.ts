@@ -27,7 +27,7 @@ import { requiredLevel } from '../commands/core/feature-levels.js';
 import { recordKeyspaceEvents } from '../commands/keys/keyspace-events.js';
 import type { ScriptEngine, ScriptEnvironment } from '../commands/scripts/script-engine.js';
 import { error, type Reply } from '../resp/reply.js';
-import { PageFault, type PageNeed, type ReadContext } from '../slot/model/txn.js';
+import { PageFault, type PageNeed, type ReadContext, type View } from '../slot/model/txn.js';
 import { InvariantError } from '../util/assert.js';
 import { pushAll } from '../util/lists.js';
 import { scriptCalls } from './call-observer.js';
@@ -124,7 +124,7 @@ export class CommandCalls implements CommandExecutor {
   private dispatch(request: Request): Reply {
     const { environment, engine } = this;
     const { spec, argv: originalArgv } = request;
-    environment.view.claimKeys(accessedKeys(request));
+    claimAccessedKeys(environment.view, request);
     const argv = rewriteArgsForScript(spec.name, originalArgv, environment.view);
     if (isRead(spec))
       return this.runCommand(request.keys, () =>
@@ -178,13 +178,12 @@ export class CommandCalls implements CommandExecutor {
   }
 }
 
-/**
- * Returns all keys that the command accesses, including those that are not among its key arguments, or `all`
- * if it may access any key.
- */
-function accessedKeys({ spec, argv, keys }: Request): readonly Buffer[] | 'all' {
-  if (spec.policy?.request === 'all_shards' || spec.routing !== undefined) return 'all';
-  if (spec.keyPatterns === undefined) return keys;
-  const extraKeys = spec.keyPatterns(argv);
-  return extraKeys === undefined ? 'all' : [...keys, ...extraKeys];
+/** Claims all keys that the command may access, including those that are not among its key arguments. */
+function claimAccessedKeys(view: View, { spec, argv, keys }: Request): void {
+  if (spec.policy?.request === 'all_shards' || spec.routing !== undefined) return view.claimKeys('all');
+  view.claimKeys(keys);
+  if (spec.keyPatterns === undefined) return;
+  const patterns = spec.keyPatterns(argv);
+  if (patterns === undefined) return view.claimKeys('all');
+  for (const pattern of patterns) view.claimPattern(pattern);
 }

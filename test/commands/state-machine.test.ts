@@ -35,6 +35,7 @@ function throwing(thrown: unknown): Txn {
     internal: fail,
     rows: fail,
     claimKeys: fail,
+    claimPattern: fail,
     applyWriteSet: fail,
     internalNames: fail,
     internalBytes: fail,

@@ -25,7 +25,7 @@ const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', str
     'FEATURE VALUE_LOG CLUSTER_CLOCK GetCluster ListNodes ListSlots ListOperations Verify CONSISTENCY_CHECK',
   stream: 'STREAMS_8',
   bloom: 'PROBABILISTIC_TYPES',
-  transactions: 'DIST_TXN SHARED_LOCKS READ_VALIDATION',
+  transactions: 'DIST_TXN SHARED_LOCKS READ_VALIDATION PATTERN_CLAIMS',
   indexes: 'SEARCH SKIP_INITIAL_SCAN TXN_DROPS_INDEXES',
   hash: 'UNCHANGED_HASH_WRITES',
   'async tables': 'TERM_QUERY',

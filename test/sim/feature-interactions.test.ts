@@ -98,6 +98,41 @@ for (const [line, expected] of [
       assert.equal(await other.last(), expected);
     }));
 
+for (const [command, sort] of [
+  ['EVAL', 'sort'],
+  ['EVAL_RO', 'sort_ro'],
+]) {
+  const line = `${command} return(redis.call('${sort}',KEYS[1],'by','nosort','get','{b}*')) 1 {b}ids`;
+
+  test(`SORT in ${command} waits for the lock on a key that matches its pattern`, () =>
+    inCluster(2, async (run) => {
+      await run.createTable({ name: 'second', mode: 'quorum' });
+      const [writer, other] = [run.client(1), run.client(2)];
+      await writer.call('RPUSH {b}ids z');
+      writer.send('MULTI; SET {b}z 10; SELECT second; MSET x 1 y 2; EXEC');
+      const { locks } = run.replica(run.sim.machines[1]!, run.table.groups[0]!.groupId)!.state;
+      await run.expect('the lock', () => locks.isHeld('{b}z'));
+      const resume = run.impair('stall', ['request'], run.sim.machines[0]!);
+      assert.equal(await writer.last(), '[+OK, +OK, +OK]');
+      other.send(line);
+      await run.sleep(20);
+      resume();
+      assert.equal(await other.last(), '["10"]');
+    }));
+
+  test(`SORT in ${command} finds keys with its hash tag in other slots of a range-partitioned table`, () =>
+    inCluster(1, async (run) => {
+      await run.createTable({ name: 'ranges', mode: 'quorum', by: 'range' });
+      const { placement } = run.sim;
+      const client = run.client(1);
+      await client.call('SELECT ranges; RPUSH {b}ids a z; MSET {b}a 1 {b}z 2');
+      void placement.pm!.manager.operations.splitSlot('ranges', 0, { key: '{b}m' });
+      await run.expect('the split', () => placement.topology!.tables.at(-1)!.slots === 2);
+      await run.sleep(500);
+      assert.equal(await client.call(line), '["1", "2"]');
+    }));
+}
+
 for (const asyncWrite of ['MSET x 1 y 2', `EVAL ${INCR_UNDECLARED} 1 x x`])
   test(`a quorum table keeps its part of a transaction with ${asyncWrite.split(' ')[0]} in an async table`, () =>
     inCluster(1, async (run) => {

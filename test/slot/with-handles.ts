@@ -74,6 +74,8 @@ export abstract class WithHandles {
 
   claimKeys(): void {}
 
+  claimPattern(): void {}
+
   rows(): never {
     throw new Error('this fake does not support cross-slot transactions');
   }

@@ -2,7 +2,7 @@
  * DUMP and RESTORE. Values use Redis' RDB serialization (src/rdb), so they can be moved between Talus and
  * Redis in both directions.
  *
- * Talus never evicts keys, so the IDLETIME and FREQ options are validated and then ignored.
+ * Keys have no stored access time or frequency, so the IDLETIME and FREQ options are validated and then ignored.
  */
 import { NEW_DUMP_FORMATS_LEVEL } from '../../cluster/features.js';
 import { type DumpPayload, decodeDumpPayload, encodeDumpPayload } from '../../rdb/dump-payload.js';

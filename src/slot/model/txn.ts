@@ -201,6 +201,8 @@ export interface View {
    * another slot. `'all'` means every key of the table.
    */
   claimKeys(keys: readonly Buffer[] | 'all'): void;
+  /** Like `claimKeys`, for the keys that match a pattern of SORT. It must have a hash tag before its `*`. */
+  claimPattern(pattern: Buffer): void;
   /**
    * Runs a script's command as if its keys did not exist, after a page fault on them. The reply is
    * meaningless, but it lets the script continue and reveal which other keys it needs.

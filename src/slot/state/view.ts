@@ -209,6 +209,12 @@ export abstract class BaseView implements View, PageReader {
     requireLocalKeys(this.state, keys);
   }
 
+  claimPattern(pattern: Buffer): void {
+    const prefix = pattern.subarray(0, pattern.indexOf('*'));
+    // A range-partitioned table ignores hash tags.
+    this.claimKeys(this.isByRange || this.state.locks.isPrefixHeld(toKeyName(prefix)) ? 'all' : [prefix]);
+  }
+
   dryRun<Result>(run: () => Result): Result {
     this.isDryRun = true;
     try {

@@ -15,7 +15,12 @@
  * - *Internal records*: replicated bookkeeping, such as locks, that clients cannot see.
  */
 
-import { FEATURE_LEVEL, TABLE_LIMITS_LEVEL, UNCHANGED_HASH_WRITES_LEVEL } from '../../cluster/features.js';
+import {
+  FEATURE_LEVEL,
+  PATTERN_CLAIMS_LEVEL,
+  TABLE_LIMITS_LEVEL,
+  UNCHANGED_HASH_WRITES_LEVEL,
+} from '../../cluster/features.js';
 import { invariant } from '../../util/assert.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
 import type { InternalChanges } from '../model/internal-records.js';
@@ -255,6 +260,11 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   writePage(pageId: PageId, content: TreePage | undefined, newFrom: PageNumber): void {
     this.pageWrites ??= new PageWriteBuffer();
     this.pageWrites.write(pageId, content, newFrom);
+  }
+
+  override claimPattern(pattern: Buffer): void {
+    if (this.featureLevel >= PATTERN_CLAIMS_LEVEL) super.claimPattern(pattern);
+    else this.claimKeys([pattern]);
   }
 
   savepoint(): () => void {

@@ -124,6 +124,13 @@ export class KeyLocks {
     return this.applied.hasConflict(name, 'exclusive');
   }
 
+  /** Like `isHeld`, for any key that starts with `prefix`. */
+  isPrefixHeld(prefix: string): boolean {
+    for (const holder of this.lockHolders)
+      for (const name of this.applied.get(holder)?.keys() ?? []) if (name.startsWith(prefix)) return true;
+    return false;
+  }
+
   /**
    * Returns true if an applied exclusive lock covers the key. The local value may then be stale, because the
    * transaction may already have committed at its coordinator. Ignores locks newer than the ordinal `since`,
