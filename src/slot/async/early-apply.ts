@@ -27,10 +27,9 @@ import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import type { Freezer } from '../checkpoint/freezer.js';
 import type { StoredState } from '../checkpoint/stored-states.js';
 import { bindsOtherSlots } from '../model/internal-commands.js';
-import { keysOfBody } from '../model/request-body.js';
+import { keysOfBody, type RequestBody } from '../model/request-body.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import type { StateMachine } from '../model/state-machine.js';
-import type { RequestTracker } from '../requests/request-tracker.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from '../state/pool/resident.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type LostWriteCount, LostWrites } from './lost-writes.js';
@@ -48,7 +47,9 @@ export interface EarlyApplyDeps {
   readonly stateMachine: Pick<StateMachine<unknown>, 'keys'>;
   readonly disks: { readonly engine: Engine; readonly checkpointer: Pick<Checkpointer, 'exclusive'> };
   readonly raft: Raft;
-  readonly requests: Pick<RequestTracker<unknown>, 'writesOf'>;
+  readonly requests: {
+    writesOf(entry: LogPosition): readonly { readonly request: { readonly body: RequestBody } }[] | undefined;
+  };
   readonly state: SlotState;
   readonly clock: SlotClock;
   readonly applier: Pick<
