@@ -119,7 +119,7 @@ export function encodeWriteSet({ records, generations, dropsIndexes }: WriteSet)
  * allocates, and the page writes that follow are redirected to it.
  */
 export function applyWriteSet(
-  deps: EditHandleDeps,
+  deps: EditHandleDeps & { writeDeletion(key: Buffer): void },
   writeSet: Buffer,
   nowMs: number,
 ): { readonly dropsIndexes: boolean } {
@@ -130,7 +130,7 @@ export function applyWriteSet(
     const key = input.bytes();
     const record = input.u8() === 1 ? decodeRecord(input.bytes()) : undefined;
     if (record === undefined || (record.expireAtMs !== undefined && record.expireAtMs <= nowMs))
-      deps.delete(key);
+      deps.writeDeletion(key);
     else
       deps.put(
         key,

@@ -147,6 +147,11 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return true;
   }
 
+  /** Counts as a change for WATCH even if the key is absent, as when a transaction has created it and deleted it again. */
+  writeDeletion(key: Buffer): void {
+    if (!this.delete(key)) this.writes.set(this.keyName(key), undefined);
+  }
+
   copy(from: Buffer, to: Buffer): boolean {
     return copyKey(this, from, to);
   }
