@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
 import { StartupSessionDeps } from '../../src/node/clients/startup-deps.js';
+import { SearchService } from '../../src/search/service.js';
 import { hashPassword } from '../../src/util/password.js';
 import { SessionHarness, table } from './session-harness.js';
 
@@ -30,6 +31,17 @@ test('clients can use HELLO, CLIENT and SELECT while a node loads, and are then 
   deps.node = harness.deps;
   assert.equal(await client.send('SET a 1', 'GET a', 'CLIENT GETNAME', 'GET none'), '+OK|$1|1|$3|bob|_');
   assert.equal(await harness.connect().send('GET a'), '$-1', 'the write went to the selected table');
+});
+
+test('a connection that was opened while the node loaded gets the services that only exist afterward', () => {
+  const harness = new SessionHarness();
+  const deps = startupDeps(harness, []);
+  const services = {
+    search: new SearchService(),
+    sizeLimits: { change: async () => {}, usedBytes: () => 0 },
+  };
+  deps.node = { ...harness.deps, ...services };
+  assert.deepEqual({ search: deps.search, sizeLimits: deps.sizeLimits }, services);
 });
 
 test('passwords are required and verified while the node loads', async () => {

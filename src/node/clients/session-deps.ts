@@ -33,9 +33,9 @@ export interface SessionDeps {
   readonly sentinel: SentinelView;
   readonly users: Users;
   /** Absent while the node is loading its data. */
-  readonly sizeLimits?: Pick<SizeLimits, 'change' | 'usedBytes'>;
+  readonly sizeLimits?: Pick<SizeLimits, 'change' | 'usedBytes'> | undefined;
   /** Absent while the node is loading its data. */
-  readonly search?: SearchService;
+  readonly search?: SearchService | undefined;
   readonly view: NodeServices;
   readonly nodeId: number;
   /**

@@ -23,7 +23,7 @@ import { LOADING_SENTINEL } from './sentinel/master-locator.js';
 import type { SessionDeps } from './session.js';
 import type { NodeServices } from './session-deps.js';
 
-export class StartupSessionDeps implements SessionDeps {
+export class StartupSessionDeps implements Required<SessionDeps> {
   readonly passwordVerifier = new PasswordVerifier();
   private openedNode: SessionDeps | undefined;
   private onLoaded: () => void = () => {};
@@ -95,6 +95,14 @@ export class StartupSessionDeps implements SessionDeps {
 
   get sentinel(): SessionDeps['sentinel'] {
     return this.node?.sentinel ?? LOADING_SENTINEL;
+  }
+
+  get search(): SessionDeps['search'] {
+    return this.node?.search;
+  }
+
+  get sizeLimits(): SessionDeps['sizeLimits'] {
+    return this.node?.sizeLimits;
   }
 
   get nodeId(): number {
