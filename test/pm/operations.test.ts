@@ -258,6 +258,26 @@ test('a single replica can be moved manually, and invalid moves are rejected wit
   await assert.rejects(move(4, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 4 \(d\) is draining/));
 });
 
+test('a replica cannot be moved back until its move has ended', async () => {
+  const cluster = await Cluster.start();
+  const { clock } = cluster.harness;
+  const move = (from: string, to: string) =>
+    clock.settle(cluster.pm.manager.operations.move('default', 3, from, to));
+  await move('a', 'e');
+  while (!desiredNodeIds(cluster.groups[3]!).includes(5)) await cluster.pass(1);
+  await assert.rejects(
+    move('e', 'a'),
+    rejection('FAILED_PRECONDITION', /operation 1 is moving it off node 1/),
+  );
+  await cluster.pass(8);
+  await move('e', 'a');
+  await cluster.pass(8);
+  assert.deepEqual(
+    cluster.operations.map(({ state }) => state),
+    ['done', 'done'],
+  );
+});
+
 test('a drain is rejected if no other node can take the replicas', async () => {
   const harness = new PmHarness();
   const pm = await harness.pm();

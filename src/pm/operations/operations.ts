@@ -137,6 +137,18 @@ export class Operations {
       if (!desired.includes(from.nodeId)) reject(`node ${from.nodeId} (${from.name}) has no replica to move`);
       if (desired.includes(to.nodeId))
         reject(`node ${to.nodeId} (${to.name}) already has a replica of slot ${slot}`);
+      // The two operations could undo each other's changes forever.
+      const opposite = state.operations.find(
+        (other) =>
+          isRunning(other) &&
+          other.kind === 'move' &&
+          other.groupId === groupId &&
+          other.nodeId === to.nodeId,
+      );
+      if (opposite !== undefined)
+        reject(
+          `operation ${opposite.id} is moving it off node ${to.nodeId} (${to.name}); wait for it or cancel it`,
+        );
       if (!this.view.isAlive(to.nodeId)) reject(`node ${to.nodeId} (${to.name}) is down`);
       if (requireNodeRecord(state, to).draining) reject(`node ${to.nodeId} (${to.name}) is draining`);
       const otherMembers = state.nodes.filter(
