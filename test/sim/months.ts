@@ -30,6 +30,8 @@ const EXEMPT = [
   /\.droppedTableIds$/,
   // At most ENDED_MAX finished operations (pm/operations/operation.ts).
   /\.operations$/,
+  // At most CLOSED_REPLICAS_MAX (node/replicas/write-outcomes.ts).
+  /^WriteOutcomes\.closed$/,
   // A removed replica leaves a small permanent tombstone, so that it is never recreated without its votes.
   /^(BinlogIndex\.replicas|RetiredMembers\.byGroup)/,
 ];

@@ -130,7 +130,10 @@ export class DistTxnManager implements DistTxnDriver {
   start(): void {
     this.timer = this.deps.env.after(SWEEP_INTERVAL_MS, () => {
       this.orphans.sweep();
-      for (const coordinator of this.coordinators.values()) this.rejectExpired(coordinator);
+      for (const [groupId, coordinator] of this.coordinators) {
+        if (!isStillLeader(coordinator)) this.coordinators.delete(groupId);
+        this.rejectExpired(coordinator);
+      }
       this.start();
     });
   }
@@ -215,6 +218,8 @@ export class DistTxnManager implements DistTxnDriver {
         ...coordinatorDeps,
         mayWrite: fastPathNames.length > 0,
       }).run();
+      // A merge empties its source slot, so the commands may have missed the slot's scripts and functions.
+      if (coordinator.slot.state.ownership.mergeTarget !== undefined) break;
       if (outcome === 'changed') continue;
       if (outcome === 'writes') {
         for (const name of fastPathNames) this.readOnlyFastPath.recordWrite(name);
@@ -412,7 +417,7 @@ function knowsTables(topology: TopologyView, distTxn: DistTxn): boolean {
 }
 
 function isStillLeader({ slot, term }: CoordinatorState): boolean {
-  return slot.isLeader && slot.raft.term === term;
+  return slot.isLeader && !slot.isClosed && slot.raft.term === term;
 }
 
 /**

@@ -28,7 +28,7 @@ type RoutedRequest = Pick<SlotRequest<unknown>, 'body' | 'expectedRange'> &
  */
 export function ownsRequest(
   ownership: KeyOwnership,
-  stateMachine: Pick<StateMachine<unknown>, 'keys' | 'blocking'>,
+  stateMachine: Pick<StateMachine<unknown>, 'keys' | 'blocking' | 'undeclaredKeys'>,
   request: RoutedRequest,
 ): boolean {
   const { body, expectedRange } = request;
@@ -48,6 +48,9 @@ export function ownsRequest(
     if (isMergedAway && leavesTxnState(command)) return false;
     return coversWholeSlot(command) ? matchesRange : keysReadBy(command).every(ownsKey);
   }
+  // A transaction cannot be restarted once it turns out that an undeclared key has moved to another slot.
+  const mayUseAnyKey = (argv: Argv): boolean => stateMachine.undeclaredKeys?.(argv) !== undefined;
+  if (body.kind === 'atomic' && !matchesRange && body.commands.some(mayUseAnyKey)) return false;
   return body.commands.every((argv) => {
     const keys = keysUsedBy(argv, request, stateMachine);
     return keys.length > 0 ? keys.every(ownsKey) : matchesRange;
