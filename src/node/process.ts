@@ -12,7 +12,7 @@ import { RespServer } from '../resp/server.js';
 import { ReplyWriter } from '../resp/writer.js';
 import type { OpsHttp } from '../rpc/http/ops-http.js';
 import type { ServerCertificate } from '../rpc/http/same-port-tls.js';
-import { probePort } from '../rpc/net/port-probe.js';
+import { canConnect } from '../rpc/net/port-probe.js';
 import { GrpcPlacementClient } from '../rpc/placement/placement-client.js';
 import { isLoopback, loadSecurityFromSettings, type Security } from '../rpc/security/credentials.js';
 import { watchSecretFiles } from '../rpc/security/secret-files.js';
@@ -386,7 +386,7 @@ class NodeProcess {
         });
         return this.placement;
       },
-      canConnect: async (host, port) => (await probePort(host, port)) === undefined,
+      canConnect,
       announcedManagerAddress: (nodeId, storedBoot) =>
         this.presence.announcedManagerAddress(nodeId, storedBoot),
       rollbackGuard: this.presence.rollbackGuard,
