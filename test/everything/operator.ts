@@ -18,7 +18,7 @@ const TABLES_MAX = 4;
 const HEADROOM_BYTES = 8000;
 const LIMIT_STEP = 1.5;
 /** The time after which all nodes know that a table has shrunk. */
-const SIZE_REPORT_MS = 300;
+export const SIZE_REPORT_MS = 300;
 
 export class Operator {
   tables: TableSpec[] = [];

@@ -92,10 +92,19 @@ export class Oracle {
       return isCalm && !isContended ? [observation] : [];
     }
     // A blocking command that timed out must have had nothing to take until the end.
-    if (operation.kind === 'command' && isBlocking(operation.line))
-      return isCalm ? [{ ...observation, start: end }] : [];
-    return [observation];
+    if (operation.kind !== 'command' || !isBlocking(operation.line)) return [observation];
+    return isCalm ? [{ ...observation, start: end }] : possibleEffectsOfWaiting(observation, operation);
   }
+}
+
+/** XREADGROUP creates its consumer even if it reads nothing, provided that it has reached a leader. */
+function possibleEffectsOfWaiting(observation: Observation, { table, line }: Command): Observation[] {
+  if (line[0] !== 'xreadgroup') return [];
+  return keysOf(line).map((key) => ({
+    ...observation,
+    operation: command(table, ['xgroup', 'createconsumer', key, line[2]!, line[3]!]),
+    result: { kind: 'unknown', error: 'the wait timed out' },
+  }));
 }
 
 function splitByKey(line: Line): Line[] {

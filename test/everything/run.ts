@@ -10,9 +10,10 @@ import { CREATE_USER } from './acl.js';
 import { Audit } from './audit.js';
 import { describe } from './checker.js';
 import { Client } from './client.js';
+import type { Keyspace } from './keyspace.js';
 import type { Model } from './model.js';
 import { commandsOf, type Observation, type Operation } from './operations.js';
-import { Operator, POLICIES, type Trigger } from './operator.js';
+import { Operator, POLICIES, SIZE_REPORT_MS, type Trigger } from './operator.js';
 import { Oracle } from './oracle.js';
 import { describePlan, type Feature, oneIn, type Plan, times, uses } from './plan.js';
 import { itemsOf, textOf } from './replies.js';
@@ -24,6 +25,9 @@ const CLOCK_MARGIN_MS = 150;
 /** Long enough for the periodic work of a node, such as eviction, to run a few times. */
 const IDLE_MS = 350;
 
+/** For each table, the largest value that each key may have had during a round. */
+type Peaks = ReadonlyMap<string, Keyspace>;
+
 export class EverythingRun {
   private readonly random: Random;
   private readonly oracle: Oracle;
@@ -33,6 +37,8 @@ export class EverythingRun {
   private readonly audit: Audit;
   private readonly rounds: RoundGenerator;
   private position = 0;
+  /** Deleted data counts toward a limit until its slot has reported its new size. */
+  private recentPeaks: { readonly peaks: Peaks; readonly untilMs: number }[] = [];
 
   constructor(
     private readonly target: Target,
@@ -116,7 +122,7 @@ export class EverythingRun {
   private async play(table: TableSpec, round: Round): Promise<void> {
     const { target, random, operator } = this;
     const operations = round.flat(2);
-    if (this.plan.features.has('size limits')) await this.makeRoom(operations);
+    const peaks = this.plan.features.has('size limits') && (await this.makeRoom(operations));
     // A follower of an async table may lack acknowledged writes.
     const select = (client: Client) =>
       client.select(table.name, !table.isAsync && this.uses('follower reads', 3));
@@ -145,13 +151,14 @@ export class EverythingRun {
       if (oneIn(random, 10)) client.close();
     };
     await Promise.all(clients.map(runClient));
+    if (peaks) this.recentPeaks.push({ peaks, untilMs: target.wallMs() + SIZE_REPORT_MS });
     this.oracle.check(observations, target.isPunctual && !operator.isDisturbed);
     if (observations.some(({ result }) => result.kind === 'unknown')) await operator.settle();
     if (oneIn(random, 4 * this.plan.roundsPerEvent)) await target.sleep(IDLE_MS);
   }
 
   /** Raises the limits above any size that the operations can lead to. */
-  private async makeRoom(operations: readonly Operation[]): Promise<void> {
+  private async makeRoom(operations: readonly Operation[]): Promise<Peaks> {
     const { oracle, operator } = this;
     const peaks = new Map(operator.tables.map(({ name }) => [name, oracle.model.keyspace(name)]));
     const commands = operations.flatMap(commandsOf);
@@ -163,7 +170,12 @@ export class EverythingRun {
         for (const [table, peak] of peaks) peaks.set(table, peak.withLargerValuesOf(trial.keyspace(table)));
       }
     }
-    for (const [table, peak] of peaks) await operator.makeRoom(table, peak.bytesMax);
+    this.recentPeaks = this.recentPeaks.filter(({ untilMs }) => untilMs > this.target.wallMs());
+    for (const [table, peak] of peaks) {
+      const recent = this.recentPeaks.flatMap((round) => round.peaks.get(table) ?? []);
+      await operator.makeRoom(table, recent.reduce((all, one) => all.withLargerValuesOf(one), peak).bytesMax);
+    }
+    return peaks;
   }
 
   private async expire(table: TableSpec, round: Round): Promise<void> {
