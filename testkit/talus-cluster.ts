@@ -245,7 +245,8 @@ export class TalusCluster {
   /** Asserts that an admin command succeeds without warnings, and returns its output. */
   async talusOutput(...args: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = await this.talus(...args);
-    assert.deepEqual([code, stderr], [0, '']);
+    const warnings = args.includes('--wait') ? stderr.replace(/^(waiting: |\d+ of \d+ ).*\n/gm, '') : stderr;
+    assert.deepEqual([code, warnings], [0, '']);
     return stdout;
   }
 

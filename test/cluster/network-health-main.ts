@@ -113,7 +113,7 @@ function alertsFor({ nodes, manager }: Signals): readonly string[] {
 }
 
 async function readManagerSignals(nodeId: number, metrics: Metrics): Promise<Signals['manager']> {
-  const { nodePem, ca, token } = nodePaths(join(directory, `${nodeId}`));
+  const { nodePem, ca, token } = nodePaths(group.dataDir(nodeId));
   const keys = { tlsCertFile: nodePem, tlsKeyFile: nodePem, tlsCaFile: ca };
   const security = loadSecurityFromSettings({ ...keys, clusterToken: readFileSync(token, 'utf8').trim() });
   const client = new GrpcClient(adminService(), `${network.hostOf(nodeId)}:${PORTS.manager}`, security);

@@ -38,10 +38,8 @@ after(async () => {
   await cluster?.stop();
 });
 
-/** Runs `talus slot` and waits for the operation, which must print nothing but its progress to stderr. */
-async function changeSlots(...args: readonly string[]): Promise<void> {
-  const { code, stderr } = await cluster.talus('slot', ...args, '--wait', '--timeout', '60');
-  assert.deepEqual([code, stderr.replace(/^\d+ of \d+ slots?\n/gm, '')], [0, '']);
+function changeSlots(...args: readonly string[]): Promise<string> {
+  return cluster.talusOutput('slot', ...args, '--wait', '--timeout', '60');
 }
 
 async function connect(node: number): Promise<RespClient> {

@@ -179,7 +179,7 @@ test('talus binlog reads the log of a running node and detects corruption in an 
   const talus = (...args: readonly string[]): Promise<Outcome> => runTalus('binlog', ...args);
   const verified = await talus('verify', directory);
   assert.equal(verified.code, 0, verified.stderr);
-  assert.match(verified.stdout, /\d+ segments, \d+ bytes, \d+ frames, 2 replicas: no corruption found/);
+  assert.match(verified.stdout, /\d+ segments?, \d+ bytes, \d+ frames, 2 replicas: no corruption found/);
   const client = await cluster.connect();
   assert.equal((await client.call('SET', 'dumped\u0001', 'a value')).kind, 'ok');
   client.close();

@@ -60,7 +60,7 @@ export async function populate(workload: SearchWorkload): Promise<void> {
 /** A command that is repeated after a fault may already have been applied. */
 async function changeIndex(replies: Promise<readonly unknown[]>): Promise<void> {
   for (const reply of await replies)
-    assert.match(String(reply), /^OK$|already exists|Duplicate field|^Unknown Index name/);
+    assert.match(String(reply), /^OK$|already exists|Duplicate field|^Error: Unknown Index name/);
 }
 
 /** Checks that the replicas are identical, and returns the number of postings. */
