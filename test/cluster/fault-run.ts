@@ -17,7 +17,8 @@ export async function faultRun(
   ...args: readonly string[]
 ): Promise<string> {
   const directory = temporaryDirectory(context);
-  const options = ['--time', `${seconds}`, '--operations-min', '500', '--dir', directory];
+  const minimum = args.includes('everything') ? [] : ['--operations-min', '500'];
+  const options = ['--time', `${seconds}`, ...minimum, '--dir', directory];
   const limits = { timeoutMs: (seconds + OVERHEAD_SECONDS) * 1000 };
   const outcome = await run(process.execPath, [JEPSEN, ...options, ...args], limits);
   assert.equal(outcome.code, 0, outcome.stdout + outcome.stderr);
