@@ -2,6 +2,7 @@
  * Measures everything that a process holds: the elements of all collections that can be reached from it, and
  * its files.
  */
+import { Queue } from '../../src/util/queue.js';
 import type { SimMachine } from './sim-machine.js';
 
 /** Objects of the simulator, which keep histories on purpose. */
@@ -10,7 +11,7 @@ const SIMULATOR = /^(Sim|Scheduler$|MemoryEngine$|DurableImage$|ClientConnection
 export type Footprint = Map<string, number>;
 
 /**
- * Counts the elements of each array, map and set below `root`, added up by the class and field that hold
+ * Counts the elements of each array, map, set and queue below `root`, added up by the class and field that hold
  * them.
  */
 export function measureMemory(root: object, footprint: Footprint = new Map()): Footprint {
@@ -23,8 +24,8 @@ export function measureMemory(root: object, footprint: Footprint = new Map()): F
       if (!ArrayBuffer.isView(child) && !SIMULATOR.test(child.constructor?.name))
         queue.push([child, childName]);
     };
-    if (value instanceof Map || value instanceof Set || Array.isArray(value)) {
-      const elements = [...value.values()];
+    if (value instanceof Map || value instanceof Set || value instanceof Queue || Array.isArray(value)) {
+      const elements = [...(value instanceof Map ? value.values() : value)];
       add(footprint, name, elements.length);
       for (const element of elements) visit(element, `${name}[]`);
       continue;

@@ -32,6 +32,10 @@ const EXEMPT = [
   /\.operations$/,
   // At most CLOSED_REPLICAS_MAX (node/replicas/write-outcomes.ts).
   /^WriteOutcomes\.closed$/,
+  // At most TERMS_MAX for each replica (slot/apply/term-history.ts).
+  /^TermHistory\.ends$/,
+  // At most BACKLOG_BYTES_MAX (node/pubsub/backlog.ts).
+  /^Backlog\.messages$/,
   // A removed replica leaves a small permanent tombstone, so that it is never recreated without its votes.
   /^(BinlogIndex\.replicas|RetiredMembers\.byGroup)/,
 ];
