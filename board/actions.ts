@@ -16,8 +16,13 @@ function nodeLabel({ nodeId, name }: NodeRow): string {
   return `${name} (${nodeId})`;
 }
 
+/** PM rejects a bare number if the name of another node ends with it. */
+function nodeRef({ nodeId }: NodeRow): string {
+  return `id:${nodeId}`;
+}
+
 function nodeField(name: string, label: string, nodes: readonly NodeRow[]): Field {
-  return { name, label, options: nodes.map((node) => [`${node.nodeId}`, nodeLabel(node)]) };
+  return { name, label, options: nodes.map((node) => [nodeRef(node), nodeLabel(node)]) };
 }
 
 function startedMessage({ operation }: OperationResponse): string {
@@ -29,9 +34,8 @@ export function drain(node: NodeRow): Action {
     title: `Drain ${node.name}`,
     text: `Moves ${plural(node.copies, 'replica')} from ${nodeLabel(node)} to other nodes, a few at a time and without downtime. The node receives no new replicas until you activate it again.`,
     submitLabel: `Drain ${node.name}`,
-    command: () => `talus node drain ${node.nodeId}`,
-    run: async () =>
-      startedMessage(await post<OperationResponse>('do/DrainNode', { node: `${node.nodeId}` })),
+    command: () => `talus node drain ${nodeRef(node)}`,
+    run: async () => startedMessage(await post<OperationResponse>('do/DrainNode', { node: nodeRef(node) })),
   };
 }
 
@@ -40,9 +44,9 @@ export function activate(node: NodeRow): Action {
     title: `Activate ${node.name}`,
     text: `Allows ${nodeLabel(node)} to receive replicas again, and cancels its drain if one is running.`,
     submitLabel: `Activate ${node.name}`,
-    command: () => `talus node activate ${node.nodeId}`,
+    command: () => `talus node activate ${nodeRef(node)}`,
     run: async () => {
-      await post('do/ActivateNode', { node: `${node.nodeId}` });
+      await post('do/ActivateNode', { node: nodeRef(node) });
       return `Activated ${node.name}`;
     },
   };
@@ -56,10 +60,10 @@ export function replace(node: NodeRow, nodes: readonly NodeRow[]): Action {
     text: `Rebuilds the ${plural(node.copies, 'replica')} of ${nodeLabel(node)} on other nodes, using the remaining replicas as the source.`,
     fields: [{ ...by, options: [['', 'Automatic (least-loaded nodes)'], ...by.options!] }],
     submitLabel: `Replace ${node.name}`,
-    command: ({ by: chosen }) => `talus node replace ${node.nodeId} ${chosen}`.trim(),
+    command: ({ by: chosen }) => `talus node replace ${nodeRef(node)} ${chosen}`.trim(),
     run: async ({ by: chosen }) => {
       const { slots } = await post<{ readonly slots: number }>('do/ReplaceNode', {
-        node: `${node.nodeId}`,
+        node: nodeRef(node),
         by: chosen,
       });
       return `Rebuilding ${plural(slots, 'replica')} of ${node.name} on other nodes`;
@@ -73,9 +77,9 @@ export function remove(node: NodeRow): Action {
     text: `Permanently removes ${nodeLabel(node)} from the cluster. If its process restarts, it is rejected. The node must no longer be a member of any slot.`,
     submitLabel: `Remove ${node.name}`,
     confirmText: node.name,
-    command: () => `talus node remove ${node.nodeId}`,
+    command: () => `talus node remove ${nodeRef(node)}`,
     run: async () => {
-      await post('do/RemoveNode', { node: `${node.nodeId}` });
+      await post('do/RemoveNode', { node: nodeRef(node) });
       return `Removed ${node.name}`;
     },
   };

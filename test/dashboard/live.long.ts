@@ -68,6 +68,7 @@ test('the page updates automatically when a replica moves, a node is drained and
   const target = await page.getByLabel('To').innerText();
   const name = /^\S+/.exec(target.trim())![0];
   assert.ok(!before.includes(name), 'only nodes without a replica are offered');
+  await page.getByText(/talus slot move default 0 id:\d id:\d/).waitFor();
   await page.getByRole('button', { name: 'Move replica', exact: true }).click();
   await slot.getByText(name).waitFor({ timeout: MOVES_MS_MAX });
 
