@@ -26,7 +26,7 @@ import type { Applier, LogPosition } from '../apply/applier.js';
 import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import type { Freezer } from '../checkpoint/freezer.js';
 import type { StoredState } from '../checkpoint/stored-states.js';
-import { bindsOtherSlots } from '../model/internal-commands.js';
+import { isTwoPhaseCommitStep } from '../model/internal-commands.js';
 import { keysOfBody, type RequestBody } from '../model/request-body.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import type { StateMachine } from '../model/state-machine.js';
@@ -112,11 +112,11 @@ export class EarlyApply {
     batch.afterWrite.push(() => this.onWritten(entries));
   }
 
-  /** Returns true if more than one client's reply depends on the entry, which is then replicated synchronously. */
+  /** Membership changes and two-phase commit are synchronous, because other nodes act on their results. */
   private needsQuorum(entry: BinlogEntry): boolean {
     if (entry.kind === 'configuration') return true;
     const writes = this.deps.requests.writesOf(entry) ?? [];
-    return writes.some(({ request: { body } }) => body.kind === 'step' && bindsOtherSlots(body.command));
+    return writes.some(({ request: { body } }) => body.kind === 'step' && isTwoPhaseCommitStep(body.command));
   }
 
   /**

@@ -274,8 +274,8 @@ export function coversWholeSlot({ kind }: InternalCommand): boolean {
   return kind === 'listKeys' || kind === 'compareSlot' || kind === 'search' || kind === 'index';
 }
 
-/** Returns true if other slots rely on this step of two-phase commit as soon as it is acknowledged. */
-export function bindsOtherSlots({ kind }: InternalCommand): boolean {
+/** Returns true for the steps that prepare, commit and resolve a transaction. `forget` only cleans up. */
+export function isTwoPhaseCommitStep({ kind }: InternalCommand): boolean {
   return kind === 'lock' || kind === 'commit' || kind === 'finish';
 }
 

@@ -48,7 +48,7 @@ export function ownsRequest(
     if (isMergedAway && leavesTxnState(command)) return false;
     return coversWholeSlot(command) ? matchesRange : keysReadBy(command).every(ownsKey);
   }
-  // A transaction cannot be restarted once it turns out that an undeclared key has moved to another slot.
+  // An undeclared key may have moved, and a transaction can be rerouted only before it starts.
   const mayUseAnyKey = (argv: Argv): boolean => stateMachine.undeclaredKeys?.(argv) !== undefined;
   if (body.kind === 'atomic' && !matchesRange && body.commands.some(mayUseAnyKey)) return false;
   return body.commands.every((argv) => {
