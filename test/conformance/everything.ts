@@ -125,11 +125,21 @@ class Run {
 
   private compareOne(argv: Argv, theirs: Reply, ours: Reply): void {
     this.done++;
-    const assertMatch = this.reference instanceof ModelReference ? assertSame : assertEquivalent;
-    assertMatch(this.protocol, argv, theirs, ours, () => this.scenario());
+    const scenario = (): string => this.scenario();
+    if (this.reference instanceof ModelReference) assertSame(this.protocol, argv, theirs, ours, scenario);
+    else if (!differsInValidationOrder(argv, theirs, ours))
+      assertEquivalent(this.protocol, argv, theirs, ours, scenario);
   }
 
   private scenario(): string {
     return `seed ${this.seed}, command ${this.done}`;
   }
+}
+
+/** In BITCOUNT and BITPOS, Redis 7.0 looks up the key before it checks the arguments (corpus-redis-8.ts). */
+function differsInValidationOrder([name]: Argv, theirs: Reply, ours: Reply): boolean {
+  if (ours.kind !== 'error' || !/^bit(count|pos)$/.test(`${name}`)) return false;
+  const isMissingKey = theirs.kind === 'integer' && theirs.value <= 0;
+  const isWrongType = theirs.kind === 'error' && theirs.text.startsWith('WRONGTYPE');
+  return (isMissingKey || isWrongType) && /^ERR (syntax error|value is not an integer)/.test(ours.text);
 }

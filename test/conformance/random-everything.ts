@@ -97,8 +97,6 @@ const NEVER_MUTATED = new Set([
   // Redis 7.0 accepts fewer arguments, or creates fewer consumers if the pre-created ones are missing (see
   // random-streams.ts).
   ...['xgroup', 'xreadgroup', 'xclaim', 'xautoclaim', 'zrank', 'zrevrank'],
-  // Redis 7.0 ignores invalid arguments if the key is missing. Talus follows Redis 8 (corpus-redis-8.ts).
-  ...['bitcount', 'bitpos'],
   // A mutation could produce a cursor that was never issued.
   ...['scan', 'hscan', 'sscan', 'zscan'],
   // A mutation could remove the argument that orders the reply.
