@@ -46,8 +46,6 @@ const prometheus = process.argv[2];
 const group = new NodeGroup({ prefix: (nodeId) => network.prefix(nodeId) });
 const { directory } = group;
 process.on('exit', () => removeDirectory(directory));
-// The names of network namespaces are files. A private directory keeps them apart from those of other tests.
-execFileSync('sh', ['-c', 'mkdir -p /run/netns && mount -t tmpfs netns /run/netns']);
 const network = Namespaces.create(NODE_IDS.length, '10.0.0');
 
 /** Repeats the assertions until they hold. */

@@ -14,6 +14,13 @@ const bash = (script: string): void => void execFileSync('bash', ['-ec', script]
 
 /** All processes that the program starts are killed when it exits. */
 const UNSHARE_FLAGS = ['--net', '--mount', '--pid', '--fork', '--mount-proc', '--kill-child'];
+/** Network namespaces are named after the process ID, which is 1 in every isolated program. */
+const WITH_PRIVATE_NETNS = [
+  'sh',
+  '-ec',
+  'mkdir -p /run/netns; mount -t tmpfs netns /run/netns; exec "$@"',
+  'sh',
+];
 
 /**
  * Runs a program in new namespaces, where it has the default ports and paths to itself, and returns its
@@ -22,6 +29,7 @@ const UNSHARE_FLAGS = ['--net', '--mount', '--pid', '--fork', '--mount-proc', '-
 export function runIsolated(program: string | URL, ...extraArgs: readonly string[]): string {
   const command = [
     ...UNSHARE_FLAGS,
+    ...WITH_PRIVATE_NETNS,
     process.execPath,
     fileURLToPath(new URL(program, import.meta.url)),
     ...extraArgs,

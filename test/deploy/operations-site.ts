@@ -4,7 +4,6 @@
  * /etc/talus and /mnt/backup. Must be created inside `runIsolated`.
  */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -38,7 +37,6 @@ export class Site {
   private joinToken = '';
 
   constructor() {
-    execFileSync('bash', ['-ec', 'mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns']);
     this.network = Namespaces.create(MACHINES, '10.0.0');
     for (let number = 1; number <= MACHINES; number++) this.reinstall(number);
   }
