@@ -116,11 +116,13 @@ export class Cluster {
 
   /** Returns the output of an admin command, or undefined if it failed. */
   async talusOutput(...args: readonly string[]): Promise<string | undefined> {
-    const { program, pmAddress } = this.base;
-    const { code, stdout } = await run(process.execPath, [program, ...args, '--pm', pmAddress], {
-      cwd: '.',
-    });
+    const { code, stdout } = await this.runTalus(...args);
     return code === 0 ? stdout : undefined;
+  }
+
+  runTalus(...args: readonly string[]): ReturnType<typeof run> {
+    const { program, pmAddress } = this.base;
+    return run(process.execPath, [program, ...args, '--pm', pmAddress], { cwd: '.' });
   }
 
   get pmAddress(): string {

@@ -7,8 +7,9 @@ import { planFor } from '../../test/everything/plan.js';
 import { replayOnRedis } from '../../test/everything/redis-replay.js';
 import { EverythingRun } from '../../test/everything/run.js';
 import { findServer, RealRedis } from '../../testkit/redis-server.js';
+import type { Cluster } from '../cluster.js';
 import { ProcessTarget } from '../process-target.js';
-import { type CheckResult, fail, invalid, pass } from '../report.js';
+import { type CheckResult, invalid, pass } from '../report.js';
 import type { Workload, WorkloadContext } from './workload.js';
 
 /** Real operations are cheap compared with real events, so there are more rounds between two events. */
@@ -39,14 +40,15 @@ export class EverythingWorkload implements Workload {
         const model = await Promise.race([run.run(), sleep(SEED_MS_MAX, undefined, { ref: false })]);
         if (model === undefined) throw new Error('a request got neither a reply nor a closed connection');
         if (redis !== undefined) replayed += await replayOnRedis(redis, model);
+        await verifyReplicas(cluster!);
         await run.tearDown();
         target.count('seeds');
       } while (!isOver());
       const counts = [...target.counters].filter(([what]) => /^(seeds|operations|event)/.test(what)).sort();
-      const areEqual = await cluster!.talus('verify');
+      await verifyReplicas(cluster!);
       this.results.push(
         pass('model', counts.map(([what, count]) => `${what} ${count}`).join(', ')),
-        areEqual ? pass('replicas', 'talus verify passed') : fail('replicas', 'talus verify failed'),
+        pass('replicas', 'talus verify passed after each seed'),
         'program' in server
           ? pass('redis', `${replayed} replies matched`)
           : invalid('redis', server.reasonMissing),
@@ -68,4 +70,9 @@ export class EverythingWorkload implements Workload {
   async conclude(): Promise<CheckResult[]> {
     return this.results;
   }
+}
+
+async function verifyReplicas(cluster: Cluster): Promise<void> {
+  const { code, stdout, stderr } = await cluster.runTalus('verify');
+  if (code !== 0) throw new Error(`talus verify exited with ${code}: ${stdout}${stderr}`);
 }
