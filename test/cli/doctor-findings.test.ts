@@ -17,6 +17,7 @@ const NODE: AdminNode = {
     version: '',
     certificateEndsMs: 0,
     respTlsFingerprint: '',
+    epoch: 0,
     disconnected: false,
   },
 };

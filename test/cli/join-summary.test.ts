@@ -15,6 +15,7 @@ function node(nodeId: number, machine: string, alive = true): AdminNode {
     version: '',
     certificateEndsMs: 0,
     respTlsFingerprint: '',
+    epoch: 0,
     disconnected: false,
   };
   return {

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { Child } from '../../testkit/child.js';
 import { removeDirectory, temporaryDirectory } from '../../testkit/directories.js';
-import { type Address, RespClient } from '../../testkit/resp-client.js';
+import type { Address } from '../../testkit/resp-client.js';
 import { eventually, within } from '../../testkit/wait.js';
 import { SENTINEL_LIBRARIES, SentinelWorkers } from './sentinel-clients.js';
 
@@ -29,10 +29,10 @@ test('Sentinel clients leave a node that is cut off from its peers', async (cont
   });
   await cluster.waitFor(/^\[.*\]$/m, 300_000);
   const nodes = JSON.parse(output) as readonly Address[];
-  const finder = await RespClient.connect(nodes[0]!, 30_000);
-  const [, masterPort] = (await finder.query('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'default')) as string[];
-  finder.close();
-  const master = nodes.find(({ port }) => port === Number(masterPort))!;
+  const finder = new Redis({ sentinels: [...nodes], name: 'default' }).on('error', () => {});
+  clients.push(finder);
+  await finder.ping();
+  const master = nodes.find(({ port }) => port === finder.stream.remotePort)!;
   const sentinels = [master, ...nodes.filter((node) => node !== master)];
   const connect = (): Redis =>
     new Redis({ sentinels: [...sentinels], name: 'default' }).on('error', () => {});

@@ -149,6 +149,14 @@ test('a node that is cut off or loading makes clients ask another node', async (
   }
 });
 
+test('a node that has not learned of the tables yet does not deny that the master exists', async () => {
+  const harness = new SentinelHarness();
+  const client = harness.connect();
+  assert.match(await harness.ask(client, 'SENTINEL MASTER default'), /^-IDONTKNOW /);
+  assert.equal(await harness.ask(client, 'SENTINEL GET-MASTER-ADDR-BY-NAME default'), '');
+  assert.ok(client.session.isClosed);
+});
+
 test('a subscription to +switch-master during loading takes effect afterwards, unless the client has disconnected', async () => {
   const harness = new SentinelHarness(DEFAULT);
   const deps = new StartupSessionDeps(harness.routing.env, harness.view, harness.topology.topology, 16);

@@ -232,7 +232,7 @@ function managerPorts({ port, pmPort }: StartConfig, at: number): object {
 }
 
 /**
- * Polls PM until all nodes are up and every slot of the `default` table has a leader. Retries while PM is
+ * Polls PM until all nodes know the `default` table, and each of its slots has a leader. Retries while PM is
  * unavailable. Returns undefined if the launcher stops first.
  */
 async function waitUntilReady(
@@ -250,18 +250,20 @@ async function waitUntilReady(
   });
   const startedAtMs = env.monotonicMs();
   let warned = false;
+  let epochWithTable: number | undefined;
   while (!isStopped()) {
     const cluster = await client.getCluster().catch(() => undefined);
     const table = cluster?.tables.find(({ name }) => name === 'default');
     const slotsWithLeader = table?.slotList.filter(({ leaderNodeId }) => leaderNodeId !== 0).length ?? 0;
+    if (table !== undefined) epochWithTable ??= cluster?.epoch;
     // Count only our own children. Another PM may have just taken the port, and would report a different
     // cluster.
-    const alive = cluster?.nodes.filter((node) => node.alive && children.has(node.pid)).length ?? 0;
+    const alive = cluster?.nodes.filter((node) => node.alive && children.has(node.pid)) ?? [];
     if (
       cluster !== undefined &&
       table !== undefined &&
       slotsWithLeader === table.slots &&
-      alive >= config.nodes
+      alive.filter(({ epoch }) => epoch >= epochWithTable!).length >= config.nodes
     ) {
       client.close();
       return cluster;
@@ -270,7 +272,7 @@ async function waitUntilReady(
       warned = true;
       const risks = cluster?.risks?.map(({ text }) => `  ${text}\n`).join('') ?? '';
       process.stdout.write(
-        `still waiting for the cluster: ${plural(alive, 'node')} up, ${plural(slotsWithLeader, 'slot')} with a leader; see the logs in ${config.dataDir}/*/log\n${risks}`,
+        `still waiting for the cluster: ${plural(alive.length, 'node')} up, ${plural(slotsWithLeader, 'slot')} with a leader; see the logs in ${config.dataDir}/*/log\n${risks}`,
       );
     }
     await pause(env, READY_POLL_MS);

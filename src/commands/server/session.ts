@@ -199,7 +199,7 @@ export interface TableView {
 
 /** The cluster as Sentinel clients see it. A master name is the name of a table. */
 export interface SentinelView {
-  /** While the node is loading its data, it lists no masters and no other nodes. */
+  /** True until the node has loaded its data and knows the tables. It cannot rule out any name until then. */
   readonly isLoading: boolean;
   masterNames(): readonly string[];
   /**

@@ -184,6 +184,10 @@ export class NodeRegistry {
     return this.nodes.get(nodeId)?.report?.certificateEndsMs;
   }
 
+  epochOf(nodeId: number): number {
+    return this.nodes.get(nodeId)?.report?.epoch ?? 0;
+  }
+
   respTlsFingerprint(nodeId: number): string | undefined {
     return this.nodes.get(nodeId)?.report?.respTlsFingerprint;
   }

@@ -59,6 +59,7 @@ export function nodeViews(state: State, nodeRegistry: NodeRegistry): readonly Ad
     version: nodeRegistry.versionOf(node.nodeId),
     certificateEndsMs: nodeRegistry.certificateEndsMs(node.nodeId) ?? 0,
     respTlsFingerprint: nodeRegistry.respTlsFingerprint(node.nodeId) ?? '',
+    epoch: nodeRegistry.epochOf(node.nodeId),
     alive: nodeRegistry.isAlive(node.nodeId),
     disconnected: health.isDisconnected(node.nodeId),
     leaders: leaders.get(node.nodeId) ?? 0,

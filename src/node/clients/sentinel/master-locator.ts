@@ -9,7 +9,12 @@
  * on the minority side of a partition names no master.
  */
 import { userTables } from '../../../cluster/manager-table.js';
-import type { GroupInfo, NodeInfo, TableInfo } from '../../../cluster/topology.js';
+import {
+  DEFAULT_TABLE_ID,
+  type GroupInfo,
+  type NodeInfo,
+  type TableInfo,
+} from '../../../cluster/topology.js';
 import type {
   MasterView,
   QuorumStatus,
@@ -64,7 +69,6 @@ export const LOADING_SENTINEL: SentinelView = {
 };
 
 export class MasterLocator implements SentinelView {
-  readonly isLoading = false;
   /** Called with each master that is found. */
   onMasterFound: (table: string, nodeId: number) => void = () => {};
   private readonly lookups = new Map<number, LookupState>();
@@ -75,6 +79,10 @@ export class MasterLocator implements SentinelView {
     private readonly node: LocatorNode,
     private readonly peers: PeerLiveness,
   ) {}
+
+  get isLoading(): boolean {
+    return this.node.topology().tableById(DEFAULT_TABLE_ID) === undefined;
+  }
 
   masterNames(): readonly string[] {
     return userTables(this.node.topology().topology.tables).map(({ name }) => name);
