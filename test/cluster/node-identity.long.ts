@@ -140,7 +140,9 @@ class Machines extends NodeGroup {
       );
       return cluster !== undefined && holds(cluster);
     };
-    assert.ok(await waitUntil(check, WAIT_MS, 500), JSON.stringify([cluster?.risks, cluster?.nodes]));
+    if (await waitUntil(check, WAIT_MS, 500)) return;
+    const logs = NODES.map((each) => `node-${each}:\n${this.child(each).output}`);
+    assert.fail([JSON.stringify(cluster), ...logs].join('\n'));
   }
 
   /**

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { lostCommitsReason } from '../../src/cluster/lost-commits.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import { CORRUPTION_FILE, CorruptionLog } from '../../src/node/replicas/corrupt-replicas.js';
 import { ReplicaGc } from '../../src/node/replicas/replica-gc.js';
@@ -113,6 +114,14 @@ test('a corrupt replica is silent, is reported as lost, is destroyed on any remo
   await harness.sendHeartbeat(SECOND);
   assert.deepEqual(harness.here, [SECOND]);
   gc.close();
+});
+
+test('later damage does not hide that a replica has the last copy of acknowledged writes', async () => {
+  const harness = new Ground();
+  const reason = lostCommitsReason(6, 23, 4);
+  await harness.corruptionLog.add(1, reason);
+  await harness.replicas.reopen(recovered(1, { corruptionReason: 'segment 3 at 77' }), undefined);
+  assert.deepEqual(harness.corruptionReasons, [reason]);
 });
 
 test('a corrupt row quarantines the replica without stopping the process, and the quarantine survives a restart', async () => {

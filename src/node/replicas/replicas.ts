@@ -179,7 +179,8 @@ export class Replicas implements LocalSlots, ReplicaOwner {
         replicaId,
         recovered.corruptionReason ?? "the replica's descriptor is missing from the binlog",
       );
-    const corrupt = recovered.corruptionReason ?? this.deps.corruptionLog?.get(replicaId);
+    // The recorded reason comes first, because it may forbid a rebuild (`cluster/lost-commits.ts`).
+    const corrupt = this.deps.corruptionLog?.get(replicaId) ?? recovered.corruptionReason;
     if (corrupt !== undefined) return this.corrupt.add({ replicaId, descriptor, reason: corrupt });
     const isNew = stored !== undefined && lacksSplitRecord(recovered, stored);
     const log = isNew ? await initializeSplitLog(this.deps.binlog, recovered, stored) : recovered;
