@@ -91,6 +91,8 @@ export class SimCluster {
       settings: scenario.node.slot,
       hasSuspends: scenario.hasSuspends,
       disks: () => this.machines,
+      isDropped: (id) =>
+        this.placement.pm?.manager.state().tables.every(({ tableId }) => tableId !== id) === true,
       trueTime: {
         nowMs: () => EPOCH_MS + this.scheduler.nowMs,
         offMsMax: scenario.wallOffsetMsMax,

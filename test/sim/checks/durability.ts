@@ -34,16 +34,19 @@ export class Durability {
   constructor(
     private readonly reporter: Reporter,
     private readonly disks: () => readonly Disk[],
+    private readonly isDropped: (tableId: number) => boolean = () => false,
   ) {}
 
   committed(slot: NodeSlot, index: number, term: number): void {
-    const { groupId } = slot.descriptor;
+    const { groupId, tableId } = slot.descriptor;
     const { configuration } = raftState(slot);
     const holds = (member: MemberId): boolean => this.logOf(member, groupId)?.holds(index, term) === true;
     // One event may first commit an entry and then append the next configuration, so accept a quorum of
     // either.
     const before = this.configurations.get(slot) ?? configuration;
     if ([before, configuration].some((each) => quorumVote(each, holds) === 'won')) return;
+    // A follower may delete its replica of a dropped table while its acknowledgment is in flight.
+    if (this.isDropped(tableId)) return;
     const where = configuration.voters.filter(holds).map(nodeIdOf).join(', ');
     this.reporter.fail(
       `group ${groupId}: entry ${index} of term ${term} is committed, but on disk only at [${where}]`,
