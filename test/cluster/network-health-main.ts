@@ -31,8 +31,14 @@ const PORTS = { resp: 9221, cluster: 9321, peer: 9421, http: 9621, manager: 9300
 const WAIT_MS_MAX = 120_000;
 const LOAD_MS = 20_000;
 const PROMETHEUS = '127.0.0.1:9090';
-/** These alerts are about the past, or follow from an unreachable peer after a delay. */
-const NOT_COMPARED = ['TalusLeadersLost', 'TalusSlow', 'TalusReplicationLag', 'TalusDiskLow'];
+/** These alerts are about the past, do not depend on the network, or follow from an unreachable peer after a delay. */
+const NOT_COMPARED = [
+  'TalusLeadersLost',
+  'TalusSlow',
+  'TalusReplicationLag',
+  'TalusDiskLow',
+  'TalusNoBackup',
+];
 
 /** Longer timeouts than the defaults, so that a busy test machine does not cause elections. */
 const SETTINGS = {

@@ -6,6 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { array, type Reply } from '../../src/resp/reply.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import type { CheckpointSettings } from '../../src/slot/checkpoint/checkpointer.js';
@@ -49,12 +50,32 @@ const SMALL: BodyLimits = {
  */
 const testMachine: StateMachine<string> = {
   ...withTextReplies(show),
+  read: (view, argv, ctx) =>
+    show(isHashScan(argv) ? scanToEnd(view, argv, ctx) : stateMachine.read(view, argv, ctx)),
   apply(txn, argv, ctx) {
+    if (isHashScan(argv)) return { reply: show(scanToEnd(txn, argv, ctx)), failed: false };
     const broken = argv[0]!.toString() === 'boom';
     const { reply, failed } = stateMachine.apply(txn, broken ? argv.slice(1) : argv, ctx);
     return { reply: show(reply), failed: failed || broken };
   },
   keys: (argv) => stateMachine.keys(argv[0]!.toString() === 'boom' ? argv.slice(1) : argv),
+};
+
+const isHashScan = (argv: readonly Buffer[]): boolean => argv[0]!.toString() === 'hscan';
+
+/** Follows the cursor. Where one call ends depends on the expired fields that have not been removed yet. */
+const scanToEnd: typeof stateMachine.read = (view, [name, key, start, ...options], ctx) => {
+  const elements: Reply[] = [];
+  let cursor = start!;
+  do {
+    const reply = stateMachine.read(view, [name!, key!, cursor, ...options], ctx);
+    if (reply.kind !== 'array') return reply;
+    const [next, page] = reply.items;
+    assert.ok(page?.kind === 'array');
+    elements.push(...page.items);
+    cursor = Buffer.from(JSON.parse(show(next!)));
+  } while (cursor.toString() !== '0');
+  return array(elements);
 };
 
 test('paged collections reply like unpaged ones across checkpoints, evictions and restarts', async () => {
