@@ -7,6 +7,7 @@ import { coverageMinimums } from './scenario.js';
 import { Totals } from './totals.js';
 
 const FIRST_SEED = 10_000;
+const PROGRESS_SEEDS = 50;
 
 for (const form of ['long', 'short'] as const) {
   test(`${SEEDS_FOR_FULL_COVERAGE} random runs of the ${form} form pass`, async () => {
@@ -16,7 +17,9 @@ for (const form of ['long', 'short'] as const) {
       jobs: createJobs(FIRST_SEED, SEEDS_FOR_FULL_COVERAGE, { form }, 0),
       onReport: (report) => {
         totals.add(report);
-        if (report.kind === 'failed') failures.push(`seed ${report.seed}: ${report.message}`);
+        const line = `seed ${report.seed}: ${report.kind === 'failed' ? report.message : 'passed'}`;
+        if (report.kind === 'failed') failures.push(line);
+        if (report.kind === 'failed' || report.seed % PROGRESS_SEEDS === 0) console.log(line);
         return false;
       },
     });
