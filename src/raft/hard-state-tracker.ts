@@ -18,6 +18,8 @@ import type { RaftState } from './state.js';
 export class HardStateTracker {
   private readonly state: RaftState;
   private lastEmitted: HardState;
+  /** The commit index in the latest `Ready` that had to be synced. The driver may discard any other. */
+  private syncedCommit: number;
   /**
    * Sequence number of the latest `Ready` that changed the term or vote. `durableSequence` is that of the
    * latest `Ready` known to be durable.
@@ -28,6 +30,7 @@ export class HardStateTracker {
   constructor(state: RaftState, lastEmitted: HardState) {
     this.state = state;
     this.lastEmitted = lastEmitted;
+    this.syncedCommit = lastEmitted.commit;
   }
 
   get current(): HardState {
@@ -59,10 +62,14 @@ export class HardStateTracker {
       !needsSync &&
       this.dependsOnUnsaved(contents.messagesAfterSave);
     const barrier = dependsOnPendingWrite || contents.committedConfiguration;
-    const hardState = barrier || this.changed ? this.current : undefined;
+    const mustSync = needsSync || barrier;
+    const { commitIndex } = this.state.log;
+    const isCommitDue = mustSync && commitIndex !== this.syncedCommit;
+    const hardState = barrier || isCommitDue || this.changed ? this.current : undefined;
+    if (mustSync) this.syncedCommit = commitIndex;
     if (termOrVoteChanged) this.termOrVoteSequence = sequence;
     if (hardState !== undefined) this.lastEmitted = hardState;
-    return { hardState, mustSync: needsSync || barrier };
+    return { hardState, mustSync };
   }
 
   /**

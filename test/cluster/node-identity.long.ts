@@ -140,9 +140,7 @@ class Machines extends NodeGroup {
       );
       return cluster !== undefined && holds(cluster);
     };
-    if (await waitUntil(check, WAIT_MS, 500)) return;
-    const logs = NODES.map((each) => `node-${each}:\n${this.child(each).output}`);
-    assert.fail([JSON.stringify(cluster), ...logs].join('\n'));
+    assert.ok(await waitUntil(check, WAIT_MS, 500), JSON.stringify(cluster));
   }
 
   /**

@@ -135,6 +135,18 @@ test('a follower syncs its commit index when a configuration change commits', ()
   assert.deepEqual(onCommit(2), [true, 2]);
 });
 
+test('any other commit index is synced with the next entries, once', () => {
+  const follower = createRaft({}, [entry(1, 1, 'a')]);
+  const onAppend = (entries: Parameters<typeof append>[0], previousIndex: number) => {
+    follower.step(append(entries, [previousIndex, 1], 1), 0);
+    const { mustSync, hardState } = follower.ready()!;
+    return [mustSync, hardState?.commit];
+  };
+  assert.deepEqual(onAppend([], 1), [false, 1]);
+  assert.deepEqual(onAppend([entry(2, 1, 'b')], 1), [true, 1]);
+  assert.deepEqual(onAppend([entry(3, 1, 'c')], 2), [true, undefined]);
+});
+
 test('a removed leader transfers leadership only after all of its proposals are committed', () => {
   const network = new Network(3);
   network.elect(1);
