@@ -154,3 +154,26 @@ test('a scan of all databases does not take the table of its user for database 0
   assert.equal(await target.query('GET', 'origin'), 'database 0');
   assert.match(stderr, /not imported: table orders /);
 });
+
+test('export and import use the table that the user name selects, unless --table is given', async (context) => {
+  const client = await cluster.connect();
+  context.after(() => client.close());
+  for (const table of ['exported', 'imported'])
+    assert.equal((await runCli('table', 'create', table, '--pm', cluster.pmAddress)).code, 0);
+  await client.query('ACL', 'SETUSER', 'exporter', 'on', '>secret', '+@all', '~*');
+  await client.query('SET', 'owner', 'database 0');
+  await client.query('SELECT', 'exported');
+  await client.query('SET', 'owner', 'exported');
+  await client.query('SELECT', 'imported');
+  const file = join(temporaryDirectory(context), 'copy.rdb');
+  const copy = async (user: string, ...flags: readonly string[]): Promise<unknown> => {
+    await client.query('FLUSHDB');
+    const exported = await runCli('export', '--rdb', file, '--from', `redis://${user}@${to}`, ...flags);
+    const imported = await runCli('import', file, '--merge', '--to', `redis://imported@${to}`);
+    assert.deepEqual([exported.code, imported.code], [0, 0], exported.stderr + imported.stderr);
+    return client.query('GET', 'owner');
+  };
+  assert.equal(await copy('exported'), 'exported');
+  assert.equal(await copy('exported', '--table', '0'), 'database 0');
+  assert.equal(await copy('exporter:secret'), 'database 0');
+});

@@ -10,6 +10,7 @@ import { syncDirectory } from '../../util/sync-directory.js';
 import { ProgressLine } from '../common/progress-line.js';
 import {
   DEFAULT_NODE_ADDRESS,
+  defaultTable,
   rejectUnusedTlsFiles,
   selectedTable,
   type TlsOptions,
@@ -37,7 +38,7 @@ export function registerExport(program: Command): void {
       DEFAULT_NODE_ADDRESS,
     )
     .option('--password-file <file>', "path to a file that contains the table's password")
-    .option('--table <name>', 'table to export (default: the table of Redis database 0)')
+    .option('--table <name>', 'table to export (default: the table that --from names, or else database 0)')
     .option('--tls-ca-file <file>', 'path to the CA certificate (PEM) for rediss:// connections')
     .option('--tls-cert-file <file>', 'path to the TLS client certificate (PEM), if the server requires one')
     .option('--tls-key-file <file>', 'path to the TLS client key (PEM)')
@@ -49,8 +50,9 @@ async function runExport(options: Options): Promise<void> {
   const { rdb, from, passwordFile } = options;
   rejectUnusedTlsFiles(options, [from]);
   const table = selectedTable(from, options.table);
-  const address = { ...targetAddress(from, options, passwordFile, table), database: table ?? '0' };
-  const client = await ReconnectingClient.open(address);
+  const address = targetAddress(from, options, passwordFile, table);
+  const database = table ?? (await defaultTable(address));
+  const client = await ReconnectingClient.open({ ...address, database });
   try {
     const keys = await writeRdbFile(expandPath(rdb), client);
     process.stdout.write(`exported ${plural(keys, 'key')} to ${rdb}\n`);

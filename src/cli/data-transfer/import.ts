@@ -56,7 +56,7 @@ export function registerImport(program: Command): void {
       DEFAULT_NODE_ADDRESS,
     )
     .option('--to-password-file <file>', "path to a file that contains the target table's password")
-    .option('--table <name>', 'table to import into (default: the table of Redis database 0)')
+    .option('--table <name>', 'table to import into (default: the table that --to names, or else database 0)')
     .option('--all-databases', 'import every database into the Talus database with the same number')
     .option('--cluster', 'treat the source as a node of a Redis Cluster, and import from all of its masters')
     .option(
@@ -98,7 +98,7 @@ async function runImport(source: string, flags: Options): Promise<void> {
   checkOptions(source, options);
   const { Importer } = await import('../../import-export/import/importer.js');
   const from = isServerUrl(source) ? sourceAddress(source, options) : undefined;
-  const settings = importOptions(options, from);
+  const settings = await importOptions(options, from);
   const importer = await Importer.open(settings, {
     env,
     report: (text) => progressLine.print(text),
@@ -186,13 +186,15 @@ function withCredentials(address: ServerAddress, files: TlsOptions, passwordFile
   return { ...address, ...reload(), reload };
 }
 
-function importOptions(options: Options, from: ServerAddress | undefined): ImportOptions {
-  const { table = '0', allDatabases, merge = false, skipModules = false } = options;
+async function importOptions(options: Options, from: ServerAddress | undefined): Promise<ImportOptions> {
+  const { allDatabases, merge = false, skipModules = false } = options;
   const sourceDatabase = Number(from?.database ?? 0);
   if (!Number.isSafeInteger(sourceDatabase) || sourceDatabase < 0)
     throw new Error(`${JSON.stringify(from?.database)} is not a valid Redis database, expected a number`);
+  const to = targetAddress(options.to, options, options.toPasswordFile, options.table);
+  const table = options.table ?? (await defaultTable(to));
   return {
-    to: targetAddress(options.to, options, options.toPasswordFile, options.table),
+    to,
     tableOf: (database) =>
       allDatabases ? String(database) : database === sourceDatabase ? table : undefined,
     firstTable: allDatabases ? String(sourceDatabase) : table,
@@ -210,6 +212,21 @@ export function selectedTable(url: string, table: string | undefined): string | 
   throw new Error(
     `--table ${table} conflicts with database ${database} in the node's address: specify only one`,
   );
+}
+
+/** Returns the table that the user name stands for, or database 0. Only the node can tell a table from an ACL user. */
+export async function defaultTable(address: ServerAddress): Promise<string> {
+  const { user = 'default' } = address;
+  if (user === 'default' || /^\d+$/.test(user)) return '0';
+  const { ReconnectingClient } = await import('../../import-export/client/reconnecting-client.js');
+  const { retryTransientErrors } = await import('../../import-export/client/command-runner.js');
+  const client = await ReconnectingClient.open({ ...address, database: undefined });
+  try {
+    const [reply] = await retryTransientErrors(client, systemEnv(silentLog), [['SELECT', user]]);
+    return reply!.kind === 'error' ? '0' : user;
+  } finally {
+    client.close();
+  }
 }
 
 export function rejectUnusedTlsFiles(files: TlsOptions, addresses: readonly string[]): void {
