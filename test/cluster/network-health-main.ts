@@ -105,6 +105,8 @@ function alertsFor({ nodes, manager }: Signals): readonly string[] {
   const anyNode = (name: string): boolean =>
     [...nodes.values()].some(({ metrics }) => metrics.get(name)! > 0);
   const conditions = {
+    TalusClusterDown: !anyNode('talus_ready'),
+    TalusSlotsWithoutLeader: manager === undefined,
     TalusNoPlacementManager: manager === undefined,
     TalusSlotsShort: manager?.status.risks?.some(({ kind }) => kind === 'few-copies'),
     TalusNodeDown: manager?.status.nodes.some(({ alive, disconnected }) => !alive && !disconnected),
