@@ -203,6 +203,15 @@ test('there is no digest if a later checkpoint begins during the read', async ()
   assert.deepEqual(await replica.tasks.until(result), { kind: 'skipped' });
 });
 
+test('a checkpoint without changes does not invalidate a digest', async () => {
+  const replica = await replicaWithData();
+  await replica.tasks.until(replica.checkpointer.runRound());
+  const [expected] = await pass(replica, EVERYTHING);
+  const result = digestRange(replica.engine, replica.state, { from: START, bytes: EVERYTHING });
+  replica.state.freeze();
+  assert.deepEqual(await replica.tasks.until(result), expected);
+});
+
 test('digests stay the same across releases, which compare them with each other during an upgrade', async () => {
   // The level is fixed, because a later level may store the same writes differently.
   const steps = await pass(await replicaWithData(6), 4000);

@@ -112,8 +112,8 @@ export class SlotState {
   /** Incremented whenever the engine's content may have changed, which invalidates loads in flight. */
   engineVersion = 0;
   /**
-   * Number of calls to `freeze`. As long as it is unchanged, no change applied from now on reaches the
-   * engine.
+   * Number of calls to `freeze` that captured a change. As long as it is unchanged, no change applied from
+   * now on reaches the engine.
    */
   freezeCount = 0;
   readonly options: StateOptions;
@@ -357,10 +357,11 @@ export class SlotState {
   /** Freezes all dirty data, to be written by one checkpoint. */
   freeze(): FrozenState {
     invariant(this.frozen === undefined, 'state was frozen twice');
-    this.freezeCount++;
     const { stateId, abandoned: abandonedStateIds, dirty: cachedRecords } = this;
     const internal = this.internal.freeze();
     const [pages, postings] = [this.pages.freeze(), this.postings.freeze()];
+    // Pages change only together with their record.
+    if (cachedRecords.size + internal.size + postings.bytes > 0) this.freezeCount++;
     this.frozen = { stateId, abandonedStateIds, cachedRecords, pages, internal, postings };
     this.dirty = new DirtyRecords(this.order.isByRange);
     this.abandoned = [];
