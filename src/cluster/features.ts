@@ -110,6 +110,8 @@ export const TXN_DROPS_INDEXES_LEVEL = 8;
 export const UNCHANGED_HASH_WRITES_LEVEL = 8;
 /** From this level on, `SORT` in a script claims all keys that may match its patterns. */
 export const PATTERN_CLAIMS_LEVEL = 8;
+/** From this level on, `XDELEX ... ACKED` reports an unacknowledged id even if it has no entry, as Redis does. */
+export const XDELEX_PENDING_LEVEL = 8;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

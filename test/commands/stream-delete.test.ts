@@ -35,7 +35,7 @@ test('XACKDEL acknowledges entries, and with ACKED deletes only those that no gr
 
 test('XDELEX deletes entries, and keeps or removes their pending references', () => {
   scenario(`${READ}
-         xdelex x acked ids 3 1 2 9 => [:2, :2, :-1]
+         xdelex x acked ids 4 1 2 9 0-5 => [:2, :2, :2, :-1]
          xdelex x ids 2 2 2 => [:1, :-1]
          xpending x g => [:2, "1-0", "2-0", [["c", "2"]]]
          xdelex x ids 1 2 delref => [:-1]

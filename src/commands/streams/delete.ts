@@ -6,6 +6,7 @@
  * - ACKED deletes only the entries that every group has read and acknowledged.
  */
 
+import { XDELEX_PENDING_LEVEL } from '../../cluster/features.js';
 import { array, integer, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
 import { BigIntSet } from '../../util/bigint-map.js';
@@ -69,7 +70,13 @@ interface GroupEdits extends ConsumerGroup {
  * Deletes entries according to `mode`. For XACKDEL, `ackGroupName` is the group that acknowledges them, and
  * entries that are not pending in that group are skipped.
  */
-function deleteWithMode(txn: Txn, key: Buffer, { ids, mode }: Options, ackGroupName?: Buffer): Reply {
+function deleteWithMode(
+  txn: Txn,
+  key: Buffer,
+  { ids, mode }: Options,
+  featureLevel: number,
+  ackGroupName?: Buffer,
+): Reply {
   const notFoundReply = array(ids.map(() => NO_ENTRY));
   if (!existsAs(txn, key, 'stream')) return notFoundReply;
   const stream = txn.editStream(key);
@@ -89,7 +96,7 @@ function deleteWithMode(txn: Txn, key: Buffer, { ids, mode }: Options, ackGroupN
     if (mode === 'delref') for (const { pending } of groups) pending.set(id, undefined);
     const isKnown = existing.has(id) || ackGroup !== undefined;
     if (mode === 'acked' && groups.some((group) => isUnacknowledged(group, id)))
-      return isKnown ? STILL_PENDING : NO_ENTRY;
+      return isKnown || featureLevel >= XDELEX_PENDING_LEVEL ? STILL_PENDING : NO_ENTRY;
     if (existing.delete(id)) toDelete.push(id);
     return isKnown ? DONE : NO_ENTRY;
   });
@@ -118,7 +125,7 @@ const xdelex = {
   summary: 'Deletes entries from a stream, with control over the consumer groups that have them pending.',
   arity: -5,
   validate: (args: Args) => void parseOptions(2, args),
-  write: (txn, args) => deleteWithMode(txn, args[1]!, parseOptions(2, args)),
+  write: (txn, args, { featureLevel }) => deleteWithMode(txn, args[1]!, parseOptions(2, args), featureLevel),
 } as const satisfies WriteCommand;
 
 const xackdel = {
@@ -127,7 +134,8 @@ const xackdel = {
   summary: 'Acknowledges entries for a consumer group and deletes them from the stream.',
   arity: -6,
   validate: (args: Args) => void parseOptions(3, args),
-  write: (txn, args) => deleteWithMode(txn, args[1]!, parseOptions(3, args), args[2]!),
+  write: (txn, args, { featureLevel }) =>
+    deleteWithMode(txn, args[1]!, parseOptions(3, args), featureLevel, args[2]!),
 } as const satisfies WriteCommand;
 
 export const streamDeleteCommands = [xdelex, xackdel] as const;
