@@ -23,6 +23,20 @@ test('pipelined commands on one or many slots get their replies in order', async
   assert.equal(reply, '+OK|$1|1|+OK|*4|$1|3|$1|1|$-1|$1|2|:2|:1|+PONG');
 });
 
+test('a read of several slots that cannot be rerouted in time does not run behind later writes', async () => {
+  const harness = new SessionHarness(table(0, 'default', 2));
+  const { routing } = harness;
+  const serve = routing.onLocal!;
+  routing.onLocal = (call) => {
+    if (call.request.kind === 'write') routing.onLocal = serve;
+    if (call.commandText !== 'MGET a') return serve(call);
+    harness.publish(2, [table(0, 'default', 2)]);
+    call.request.done({ kind: 'rejected', reason: 'moved' });
+  };
+  const replies = await routing.clock.settle(harness.connect().send('MGET a b', 'SET a later'));
+  assert.match(replies, /^-TRYAGAIN [^|]+\|\+OK$/);
+});
+
 test('HELLO changes the protocol of its own reply and of later replies, but not of earlier ones', async () => {
   const client = new SessionHarness(table(0, 'default', 16)).connect();
   await client.send('HSET h f 1', 'ZADD z 1.5 m');

@@ -355,11 +355,12 @@ export class SlotRequests implements CommandSender {
 
   /**
    * Runs the command again with the current topology. Returns false without running it if the table was
-   * dropped or its slots are unchanged.
+   * dropped or its slots are unchanged. A command with keys never runs again: its parts have been rerouted
+   * until their deadline, and a second run would see the client's later writes.
    */
   private rerouteIfChanged(table: TableInfo, request: Request, respond: OnReply): boolean {
     const latest = this.deps.topology().tableById(table.tableId);
-    if (latest === undefined || latest.groups === table.groups) return false;
+    if (latest === undefined || latest.groups === table.groups || request.keys.length > 0) return false;
     this.run(latest, request, respond);
     return true;
   }
