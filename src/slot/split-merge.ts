@@ -41,8 +41,11 @@ export interface SplitMergeSlot<R> {
 export class SplitMergeState<R> {
   /** True between `pauseWrites` and `resumeWrites`. */
   isPaused = false;
-  /** True between the `handoverDue` event and `completeHandover`, so that the node is notified only once. */
-  private isHandoverRequested = false;
+  /**
+   * The id of the last state for which `handoverDue` was reported, so that the node is notified only once.
+   * Either the handover or a snapshot replaces that state.
+   */
+  private handoverStateId: number | undefined;
   /**
    * True while requests are waiting for keys that the applied state does not own. Committed entries that are
    * not applied yet may still change the range.
@@ -177,8 +180,8 @@ export class SplitMergeState<R> {
       this.hasPendingCommand = false;
       this.slot.wakeToPropose();
     }
-    if (state.ownership.needsHandover && !applier.hasUncommitted && !this.isHandoverRequested) {
-      this.isHandoverRequested = true;
+    if (state.ownership.needsHandover && !applier.hasUncommitted && this.handoverStateId !== state.stateId) {
+      this.handoverStateId = state.stateId;
       this.slot.report({ kind: 'handoverDue' });
     }
     if (!this.hasOutOfRangeRequests || !this.isUpToDate) return;
@@ -190,7 +193,6 @@ export class SplitMergeState<R> {
   /** Switches to the new state once the engine has it. */
   completeHandover(stored: StoredState, resident: ResidentState): void {
     if (this.slot.isClosed) return;
-    this.isHandoverRequested = false;
     this.slot.state.replace(stored.stateId, stored.meta.keys, resident);
     this.slot.stored = stored;
     this.slot.serving.onRangeChanged();

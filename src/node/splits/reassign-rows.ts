@@ -69,6 +69,8 @@ export function applySplit(
   return checkpointer.exclusive(async () => {
     const { newSlot, interval } = slot.state.ownership;
     if (newSlot === undefined || interval === undefined) return true;
+    // A snapshot has skipped the caller's split, and the slot has reached the next one.
+    if (newReplica !== undefined && newReplica.descriptor.groupId !== newSlot.groupId) return true;
     // No snapshot can be installed after this check, because an installation also takes the checkpointer's
     // lock.
     const isNew = newReplica?.stored === undefined && newReplica?.status.commitIndex === 0;
@@ -137,7 +139,7 @@ export function applyMerge(
   source: NodeSlot,
 ): Promise<boolean> {
   return checkpointer.exclusive(async () => {
-    if (slot.state.ownership.mergeSource === undefined) return true;
+    if (slot.state.ownership.mergeSource !== source.descriptor.groupId) return true;
     if (source.splitMerge.checkpointedMeta === undefined)
       await checkpointer.checkpointSlotNow(source, source.splitMerge, () => []);
     const sourceMeta = source.splitMerge.checkpointedMeta;

@@ -151,6 +151,8 @@ export class SplitMergeApplier {
     const { env } = this.deps;
     const deadlineMs = env.monotonicMs() + SOURCE_WAIT_MS_MAX;
     for (; this.isOpen(slot); await pause(env, RETRY_INTERVAL_MS)) {
+      // A snapshot may have skipped the merge.
+      if (slot.state.ownership.mergeSource !== groupId) return;
       const source = this.replicas.get(groupId);
       if (source?.state.ownership.isMergingAway && (await applyMerge(this.deps, slot, source))) return;
       if (env.monotonicMs() < deadlineMs) continue;
