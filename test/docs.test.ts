@@ -83,7 +83,9 @@ function anchorsOf(page: string): readonly string[] {
 
 function isRepositoryPath(path: string): boolean {
   const first = path.split('/')[0]!;
-  return SOURCE_DIRECTORIES.includes(first) || (first !== '.' && existsSync(join(ROOT, 'src', first)));
+  return (
+    SOURCE_DIRECTORIES.includes(first) || (!first.startsWith('.') && existsSync(join(ROOT, 'src', first)))
+  );
 }
 
 /** The extension is optional, and a wildcard only requires its directory to exist. */

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { Redis } from 'ioredis';
 import { listKeys } from '../../src/pm/dashboard/key-browser.js';
 import { runSync } from '../../testkit/child.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { clusterForTest } from '../../testkit/fixtures.js';
 import { listen } from '../../testkit/ports.js';
@@ -14,7 +15,9 @@ import { retry } from '../../testkit/wait.js';
 
 const KEYS_REQUEST = { table: 'open', user: '', password: 'sesame', pattern: '', type: '', cursor: '0' };
 
-test('a cluster with a default password and client TLS', async (context) => {
+test('a cluster with a default password and client TLS', {
+  skip: reasonMissing('openssl'),
+}, async (context) => {
   const directory = temporaryDirectory(context);
   const [keyFile, certFile, passwordFile] = [
     join(directory, 'key'),
