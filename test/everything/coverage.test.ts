@@ -23,7 +23,7 @@ const EXCLUDED_COMMANDS = {
 const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', string>> = {
   'every seed':
     'FEATURE VALUE_LOG CLUSTER_CLOCK GetCluster ListNodes ListSlots ListOperations Verify CONSISTENCY_CHECK',
-  stream: 'STREAMS_8',
+  stream: 'STREAMS_8 XDELEX_PENDING',
   bloom: 'PROBABILISTIC_TYPES',
   transactions: 'DIST_TXN SHARED_LOCKS READ_VALIDATION PATTERN_CLAIMS',
   indexes: 'SEARCH SKIP_INITIAL_SCAN TXN_DROPS_INDEXES',

@@ -34,7 +34,7 @@ test('an async leader acknowledges a write once it is in its binlog, before sync
   group.submit(leader, 'write', 'set a 1');
   await group.settle();
   assert.deepEqual(group.replies, ['set base 1 -> ok', 'set a 1 -> ok']);
-  assert.ok(leader.events.at(-1) !== 'durable' && leader.events.includes('write entries'));
+  assert.ok(leader.events.at(-1) !== 'durable' && leader.events.includes('write entries+hardState'));
   assert.equal(leader.slot.hasUncommitted, true);
 });
 

@@ -69,7 +69,7 @@ test('votes and append replies are sent only after their records are durable', a
   await group.clock.pass(20);
   group.followers.forEach(({ events }, i) => {
     const since = events.slice(eventCounts[i]);
-    assert.ok(since.includes('append entries'), since.join());
+    assert.ok(since.includes('append entries+hardState'), since.join());
     assert.ok(!since.includes('send appendReply'), since.join());
   });
   assert.deepEqual(group.replies, []);
