@@ -116,7 +116,7 @@ test('a corrupt replica is silent, is reported as lost, is destroyed on any remo
   gc.close();
 });
 
-test('later damage does not hide that a replica has the last copy of acknowledged writes', async () => {
+test('later corruption does not hide that a replica has the last copy of acknowledged writes', async () => {
   const harness = new Ground();
   const reason = lostCommitsReason(6, 23, 4);
   await harness.corruptionLog.add(1, reason);
