@@ -40,7 +40,7 @@ export class Writer {
         const outcome = await client.call('SADD', `seen:${at % 7}`, member);
         if (outcome.kind === 'ok') this.members.add(member);
         if (outcome.kind === 'fail' && outcome.error.startsWith('ERR')) this.rejected.push(outcome.error);
-        if (outcome.kind === 'unknown') break;
+        if (outcome.kind !== 'ok') break;
         await sleep(PAUSE_MS);
       }
       client?.close();
