@@ -10,10 +10,10 @@ import { syncDirectory } from '../../util/sync-directory.js';
 import { ProgressLine } from '../common/progress-line.js';
 import {
   DEFAULT_NODE_ADDRESS,
-  defaultTable,
   rejectUnusedTlsFiles,
   selectedTable,
   type TlsOptions,
+  tableOfUser,
   targetAddress,
 } from './import.js';
 
@@ -51,7 +51,7 @@ async function runExport(options: Options): Promise<void> {
   rejectUnusedTlsFiles(options, [from]);
   const table = selectedTable(from, options.table);
   const address = targetAddress(from, options, passwordFile, table);
-  const database = table ?? (await defaultTable(address));
+  const database = table ?? (await tableOfUser(address));
   const client = await ReconnectingClient.open({ ...address, database });
   try {
     const keys = await writeRdbFile(expandPath(rdb), client);

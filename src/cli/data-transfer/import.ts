@@ -192,7 +192,7 @@ async function importOptions(options: Options, from: ServerAddress | undefined):
   if (!Number.isSafeInteger(sourceDatabase) || sourceDatabase < 0)
     throw new Error(`${JSON.stringify(from?.database)} is not a valid Redis database, expected a number`);
   const to = targetAddress(options.to, options, options.toPasswordFile, options.table);
-  const table = options.table ?? (await defaultTable(to));
+  const table = options.table ?? (await tableOfUser(to));
   return {
     to,
     tableOf: (database) =>
@@ -215,7 +215,7 @@ export function selectedTable(url: string, table: string | undefined): string | 
 }
 
 /** Returns the table that the user name stands for, or database 0. Only the node can tell a table from an ACL user. */
-export async function defaultTable(address: ServerAddress): Promise<string> {
+export async function tableOfUser(address: ServerAddress): Promise<string> {
   const { user = 'default' } = address;
   if (user === 'default' || /^\d+$/.test(user)) return '0';
   const { ReconnectingClient } = await import('../../import-export/client/reconnecting-client.js');

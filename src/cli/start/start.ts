@@ -255,10 +255,10 @@ async function waitUntilReady(
     const cluster = await client.getCluster().catch(() => undefined);
     const table = cluster?.tables.find(({ name }) => name === 'default');
     const slotsWithLeader = table?.slotList.filter(({ leaderNodeId }) => leaderNodeId !== 0).length ?? 0;
-    if (table !== undefined) epochWithTable ??= cluster?.epoch;
     // Count only our own children. Another PM may have just taken the port, and would report a different
     // cluster.
     const alive = cluster?.nodes.filter((node) => node.alive && children.has(node.pid)) ?? [];
+    if (table !== undefined && alive.length > 0) epochWithTable ??= cluster?.epoch;
     if (
       cluster !== undefined &&
       table !== undefined &&
