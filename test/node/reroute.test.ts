@@ -28,9 +28,9 @@ class Client implements CommandSender {
     for (const { groupId } of now.groups) this.harness.setLeader(2, 1, groupId);
   }
 
-  send(command: string): void {
+  send(command: string, from = before, slot = 0): void {
     const { spec, argv } = resolveCommand(command.split(' ').map((arg) => Buffer.from(arg))) as Request;
-    this.route(before, 0, spec, argv, ({ kind }) => this.replied.push(`${spec.name} ${kind}`));
+    this.route(from, slot, spec, argv, ({ kind }) => this.replied.push(`${spec.name} ${kind}`));
   }
 
   route(
@@ -124,3 +124,18 @@ test('a command that is rerouted again stays ahead of later commands that are st
     commands.map((command) => `2: ${command}`),
   );
 });
+
+for (const rejections of [
+  [0, 1],
+  [1, 0],
+])
+  test(`commands for two merged slots keep their order if they are rejected in the order ${rejections}`, async () => {
+    const client = new Client();
+    const { harness } = client;
+    harness.table = before;
+    client.send(`SET ${right} 1`, now, 1);
+    client.send('FCALL any 0', now, 0);
+    for (const at of rejections) harness.rejected(harness.sent[at]!, 'moved');
+    await harness.clock.pass(100);
+    assert.deepEqual(harness.sentCommands.slice(2), [`2: SET ${right} 1`, '2: FCALL any 0']);
+  });

@@ -122,7 +122,8 @@ export class SessionQueue {
   private replacementCount = 0;
   /** The topology's `layout` by which those replacements were routed. */
   private replacementLayout = 0;
-  private lastRerouteOrder = 0;
+  /** Number of requests in slot queues that may yet be rerouted for the first time. */
+  private unsettledCount = 0;
   /** The `rerouteOrder` of the request that was rerouted last. Its replacements inherit it. */
   private replacedOrder = 0;
 
@@ -271,6 +272,7 @@ export class SessionQueue {
     request.transitionTo('queued');
     request.slotQueue = slotQueue;
     request.sequence = ++this.sequence;
+    if (isOriginal(request)) this.unsettledCount++;
     request.trace = this.router.tracer?.traceSlotRequest(groupId);
     slotQueue.requests.push(request);
     this.advance(slotQueue);
@@ -478,7 +480,10 @@ export class SessionQueue {
     request.transitionTo('rerouting');
     // If a replacement still counted here, it could deadlock with a cross-slot transaction.
     if (request.isReplacement) this.replacementCount--;
-    else request.rerouteOrder = ++this.lastRerouteOrder;
+    else {
+      request.rerouteOrder = request.sequence;
+      this.unsettledCount--;
+    }
     const at = rerouting.findLastIndex(({ rerouteOrder }) => rerouteOrder <= request.rerouteOrder) + 1;
     rerouting.splice(at, 0, request);
     this.reroute();
@@ -487,9 +492,12 @@ export class SessionQueue {
   /**
    * Sends commands to the slots that now own their keys, in order. A transaction, or a command whose keys now
    * span slots, runs exclusively as a cross-slot transaction.
+   *
+   * Waits until every slot has accepted or rejected its commands. After a merge, commands from two slot queues
+   * meet in one slot, where a script may use the keys of both.
    */
   private reroute(hasPaused = false): void {
-    if (this.isReroutingBusy) return;
+    if (this.isReroutingBusy || this.unsettledCount > 0) return;
     this.isReroutingBusy = true;
     for (let isFirst = true; this.rerouting.length > 0; isFirst = false) {
       const request = this.rerouting[0]!;
@@ -529,6 +537,7 @@ export class SessionQueue {
     request.trace?.ended(outcome.kind);
     request.source.done(outcome, request.isInterrupted ? undefined : request.leader);
     if (request.isReplacement && !wasRerouted && --this.replacementCount === 0) this.reroute();
+    if (isOriginal(request) && !wasRerouted && --this.unsettledCount === 0) this.reroute();
     this.releaseBarriers(request.arrival);
   }
 
@@ -558,6 +567,10 @@ export class SessionQueue {
     }
     while (barriers[0]?.remaining === 0) barriers.shift()!.run();
   }
+}
+
+function isOriginal(request: QueuedRequest): boolean {
+  return isReroutable(request) && !request.isReplacement;
 }
 
 /**
