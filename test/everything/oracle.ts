@@ -85,7 +85,8 @@ export class Oracle {
       if (operation.line[0]!.startsWith('flush')) this.forget(table);
       return splitByKey(operation.line).map((line) => ({ ...observation, operation: command(table, line) }));
     }
-    if (result.kind !== 'done' || result.reply.kind !== 'null') return [observation];
+    const waiting = result.kind === 'rejected' ? [] : possibleEffectsOfWaiting(observation);
+    if (result.kind !== 'done' || result.reply.kind !== 'null') return [observation, ...waiting];
     // EXEC may abort if a watched key only might have changed.
     if (operation.kind === 'multi' && operation.watch !== undefined) {
       this.target.count('watch conflicts');
@@ -93,17 +94,19 @@ export class Oracle {
     }
     // A blocking command that timed out must have had nothing to take until the end.
     if (operation.kind !== 'command' || !isBlocking(operation.line)) return [observation];
-    return isCalm ? [{ ...observation, start: end }] : possibleEffectsOfWaiting(observation, operation);
+    return isCalm ? [{ ...observation, start: end }, ...waiting] : waiting;
   }
 }
 
-/** XREADGROUP creates its consumer even if it reads nothing, provided that it has reached a leader. */
-function possibleEffectsOfWaiting(observation: Observation, { table, line }: Command): Observation[] {
-  if (line[0] !== 'xreadgroup') return [];
+/** XREADGROUP creates its consumer when it starts to wait, provided that it has reached a leader. */
+function possibleEffectsOfWaiting(observation: Observation): Observation[] {
+  if (observation.operation.kind !== 'command') return [];
+  const { table, line } = observation.operation;
+  if (line[0] !== 'xreadgroup' || !isBlocking(line)) return [];
   return keysOf(line).map((key) => ({
     ...observation,
     operation: command(table, ['xgroup', 'createconsumer', key, line[2]!, line[3]!]),
-    result: { kind: 'unknown', error: 'the wait timed out' },
+    result: { kind: 'unknown', error: 'the command may have waited' },
   }));
 }
 

@@ -27,6 +27,7 @@ const RUN_US_MAX = 600_000_000;
 const SETTLE_MS_MAX = 30_000;
 const IN_FLIGHT_MS_MAX = 10;
 const CHANGE_MS_MAX = 2000;
+const COMPARISONS_MAX = 3;
 
 export function simulateEverything(
   plan: Plan,
@@ -38,10 +39,25 @@ export function simulateEverything(
     const target = new SimTarget(sim, logLine);
     const run = new EverythingRun(target, plan).run().then(() => target.settle());
     await sim.scheduler.settle(run, RUN_US_MAX, 'the workload');
-    await compareReplicas(sim);
+    await compareAtRest(sim, target);
     sim.counted('commands done', sim.counters.get('operations done'));
     return 0;
   });
+}
+
+/** Background work, such as the repair of a search catalog, may append to a log during a comparison. */
+async function compareAtRest(sim: SimCluster, target: Target): Promise<void> {
+  const logEnds = (): string =>
+    sim.machines.flatMap(({ node }) => [...node!.replicas.all].map(({ status }) => status.lastIndex)).join();
+  for (let attempt = 1; ; attempt++) {
+    const before = logEnds();
+    try {
+      return void (await compareReplicas(sim));
+    } catch (error) {
+      if (logEnds() === before || attempt === COMPARISONS_MAX) throw error;
+    }
+    await sim.scheduler.settle(target.settle(), RUN_US_MAX, 'background work');
+  }
 }
 
 function scenarioFor({ seed, events, hasTinyPool, hasTinyLimits }: Plan): Scenario {
