@@ -37,6 +37,8 @@ export interface BatchOptions {
 
 /** Real-time limit. A run takes a second or two, and much longer on a busy machine. */
 const RUN_MS_MAX = 600_000;
+/** A larger young generation avoids most of the simulator's garbage collections. */
+const WORKER_LIMITS = { maxYoungGenerationSizeMb: 192 };
 const WORKER = new URL('./worker.js', import.meta.url);
 
 export function runBatch(options: BatchOptions): Promise<void> {
@@ -95,7 +97,7 @@ class Batch {
   }
 
   private spawnWorker(): Worker {
-    const worker = new Worker(this.options.workerFile ?? WORKER);
+    const worker = new Worker(this.options.workerFile ?? WORKER, { resourceLimits: WORKER_LIMITS });
     this.workers.add(worker);
     return worker;
   }

@@ -23,8 +23,7 @@ for (const form of ['long', 'short'] as const) {
         return false;
       },
     });
-    assert.deepEqual(failures, []);
-    assert.deepEqual(totals.coverageGaps(), []);
-    if (form === 'long') assert.deepEqual(uncoveredPaths(totals.counters), []);
+    const uncovered = form === 'long' ? uncoveredPaths(totals.counters) : [];
+    assert.deepEqual([...failures, ...totals.coverageGaps(), ...uncovered], []);
   });
 }
