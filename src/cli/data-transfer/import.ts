@@ -223,7 +223,13 @@ export async function tableOfUser(address: ServerAddress): Promise<string> {
   const client = await ReconnectingClient.open({ ...address, database: undefined });
   try {
     const [reply] = await retryTransientErrors(client, systemEnv(silentLog), [['SELECT', user]]);
-    return reply!.kind === 'error' ? '0' : user;
+    if (reply?.kind !== 'error') return user;
+    // The user is an ACL user: there is no table of that name, or the user may not select it.
+    if (
+      /^(ERR (invalid DB index|value is not an integer|SELECT is not allowed)|NOPERM|NOAUTH)/.test(reply.text)
+    )
+      return '0';
+    throw new Error(`cannot select the table ${JSON.stringify(user)}: ${reply.text}`);
   } finally {
     client.close();
   }
