@@ -258,6 +258,22 @@ test('a single replica can be moved manually, and invalid moves are rejected wit
   await assert.rejects(move(4, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 4 \(d\) is draining/));
 });
 
+test('a move does not compete with a merge for the same slot', async () => {
+  const cluster = await Cluster.start(NAMES.map(() => ({ featureLevel: FEATURE_LEVEL })));
+  const { clock } = cluster.harness;
+  const { operations } = cluster.pm.manager;
+  await clock.settle(operations.move('default', 3, 'a', 'e'));
+  await clock.settle(operations.mergeSlot('default', 2));
+  await cluster.pass(10);
+  const source = cluster.groups[3];
+  await cluster.pass(10);
+  assert.deepEqual(cluster.groups[3], source);
+  await assert.rejects(
+    clock.settle(operations.move('default', 3, 'b', 'd')),
+    rejection('FAILED_PRECONDITION', /is being merged/),
+  );
+});
+
 test('a replica cannot be moved back until its move has ended', async () => {
   const cluster = await Cluster.start();
   const { clock } = cluster.harness;

@@ -61,7 +61,10 @@ export function planOperationMoves(
   const even = operations.some(({ kind }) => kind === 'rebalance');
   const groups = withoutManualMoves(operations, movableGroups(state, even));
   const plan = planMoves(nodes, withWeights(groups, view), { even });
-  const single = operations.flatMap((operation) => singleMove(operation, state));
+  const movable = new Set(movableGroups(state, false).map(({ groupId }) => groupId));
+  const single = operations
+    .flatMap((operation) => singleMove(operation, state))
+    .filter(({ groupId }) => movable.has(groupId));
   return { moves: [...single, ...plan.moves], stuck: plan.stuck };
 }
 

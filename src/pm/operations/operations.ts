@@ -149,6 +149,8 @@ export class Operations {
         reject(
           `operation ${opposite.id} is moving it off node ${to.nodeId} (${to.name}); wait for it or cancel it`,
         );
+      if (state.tables.some(({ merges }) => merges?.some(({ guestId }) => guestId === groupId)))
+        reject('it is being merged into another slot; move that slot, or wait for the merge');
       if (!this.view.isAlive(to.nodeId)) reject(`node ${to.nodeId} (${to.name}) is down`);
       if (requireNodeRecord(state, to).draining) reject(`node ${to.nodeId} (${to.name}) is draining`);
       const otherMembers = state.nodes.filter(
