@@ -141,6 +141,15 @@ test('WATCH notices a key that a cross-slot transaction creates and deletes agai
     assert.equal(await watcher.call('MULTI; SET a 2; EXEC'), 'nil');
   }));
 
+for (const slots of [1, 2])
+  test(`WATCH notices a key that a transaction creates and then flushes, in ${slots} slots`, () =>
+    inCluster(slots, async (run) => {
+      const [watcher, other] = [run.client(1), run.client(2)];
+      await watcher.call('WATCH a');
+      await other.call('MULTI; SET a 1; FLUSHDB; EXEC');
+      assert.equal(await watcher.call('MULTI; SET a 2; EXEC'), 'nil');
+    }));
+
 for (const asyncWrite of ['MSET x 1 y 2', `EVAL ${INCR_UNDECLARED} 1 x x`])
   test(`a quorum table keeps its part of a transaction with ${asyncWrite.split(' ')[0]} in an async table`, () =>
     inCluster(1, async (run) => {

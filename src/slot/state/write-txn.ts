@@ -96,6 +96,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   readonly notices: Notice[] = [];
   /** True after `clear` (FLUSHALL or FLUSHDB). The committed keys are then invisible to this transaction. */
   private cleared = false;
+  /** The writes that `clear` has discarded. They still count as changes for WATCH. */
+  private discarded: WriteBuffer[] | undefined;
   /** True after a cross-slot transaction's flush, which deletes the keys one by one instead of clearing the slot. */
   dropsIndexes = false;
   /** The net change in the slot's key count. */
@@ -243,6 +245,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   clear(): void {
+    this.discarded ??= [];
+    this.discarded.push(this.writes);
     this.writes = new WriteBuffer();
     this.pageWrites = undefined;
     this.cleared = true;
@@ -296,6 +300,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     this.generationsAllocated = 0;
     if (this.notices.length > 0) this.notices.length = 0;
     this.cleared = false;
+    this.discarded = undefined;
     this.dropsIndexes = false;
     this.sizeChange = 0;
   }
@@ -326,7 +331,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
    * records refer to, and the internal records. A later checkpoint writes them to the storage engine.
    */
   commit(touchesWatches = true): void {
-    if (this.cleared) this.state.clear();
+    if (this.cleared) {
+      this.state.clear();
+      for (const writes of this.discarded!) writes.forEach((_, name) => this.state.watches.touch(name));
+    }
     const liveGenerations = this.referencedGenerations();
     this.writes.forEach((record, name) => {
       this.state.publish(name, record, liveGenerations);
