@@ -15,6 +15,7 @@ test(`replies and contents match the model in ${SEEDS} seeds (npm run sim -- --e
     onReport: (report) => {
       if (report.kind === 'failed') failures.push(`seed ${report.seed}: ${report.message}`);
       else passed++;
+      if (report.kind === 'failed') console.log(failures.at(-1));
       return false;
     },
   });

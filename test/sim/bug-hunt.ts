@@ -1,6 +1,6 @@
 /**
- * Child process of mutation testing. `bug-hunt SEEDS KIND` runs seeds 1 to SEEDS on the build that it belongs
- * to. At the first failure it prints `found SEED MESSAGE` and exits.
+ * Child process of mutation testing. `bug-hunt LAST KIND [FIRST]` runs a range of seeds on the build that it
+ * belongs to. At the first failure it prints `found SEED MESSAGE` and exits.
  *
  * KIND is one of:
  * - `long`: the long form.
@@ -16,11 +16,11 @@ import { createJobs, runBatch } from './batch.js';
 import { simulateDiskLoss } from './disks/lost-disks.js';
 import { FOCUSED_SCENARIOS } from './focused/scenarios.js';
 
-const seeds = Number(process.argv[2]);
+const [first, last] = [Number(process.argv[4] ?? 1), Number(process.argv[2])];
 const scenarioKind = process.argv[3]!;
 
 if (scenarioKind === 'disks') {
-  for (let seed = 1; seed <= seeds; seed++)
+  for (let seed = first; seed <= last; seed++)
     await simulateDiskLoss(seed).catch((reason: Error) => {
       console.log(`found ${seed} lost disks: ${reason.message.split('\n')[0]}`);
       process.exit();
@@ -39,7 +39,12 @@ if (scenarioKind === 'disks') {
       ? { failsOver: true }
       : { ...form, testsEverything: scenarioKind === 'everything' };
   await runBatch({
-    jobs: createJobs(1, seeds, FOCUSED_SCENARIOS.has(scenarioKind) ? { focus: scenarioKind } : options, 0),
+    jobs: createJobs(
+      first,
+      last - first + 1,
+      FOCUSED_SCENARIOS.has(scenarioKind) ? { focus: scenarioKind } : options,
+      0,
+    ),
     workers: 1,
     onReport: (report) => {
       if (report.kind === 'ran') return false;

@@ -48,6 +48,7 @@ export const packageRoot = ((): string => {
 })();
 
 const MUTANTS_DIRECTORY = join(packageRoot, 'test/sim/mutants');
+const UNMUTATED_HUNTER = fileURLToPath(new URL('./bug-hunt.js', import.meta.url));
 const COPIED = ['src', 'test', 'testkit', 'jepsen-style', 'proto', 'package.json'];
 /** Disables the compiler checks that a mutant may violate. */
 const RELAXED_COMPILER_FLAGS = ['--noUnusedLocals', 'false', '--noUnusedParameters', 'false'];
@@ -147,7 +148,12 @@ export class MutantBuild {
       const scenario = focusedScenarioFor(mutant.name) ?? scenarioKindFor(mutant);
       const simulation = await run([SEMI_SPACE, hunter, String(seedsMax), scenario]);
       const found = /^found (\d+) (.*)$/m.exec(simulation.output);
-      if (found !== null) return ended(Number(found[1]), found[2]!);
+      if (found !== null) {
+        const control = await run([SEMI_SPACE, UNMUTATED_HUNTER, found[1]!, scenario, found[1]!]);
+        return control.status === 0 && !/^found /m.test(control.output)
+          ? ended(Number(found[1]), found[2]!)
+          : ended(undefined, `the seed also fails without the mutant: ${control.output}`);
+      }
       return ended(
         undefined,
         simulation.status === 0
