@@ -333,7 +333,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   commit(touchesWatches = true): void {
     if (this.cleared) {
       this.state.clear();
-      for (const writes of this.discarded!) writes.forEach((_, name) => this.state.watches.touch(name));
+      for (const writes of this.discarded!)
+        for (const name of writes.asMap().keys()) this.state.watches.touch(name);
     }
     const liveGenerations = this.referencedGenerations();
     this.writes.forEach((record, name) => {
