@@ -11,8 +11,8 @@ import { Audit } from './audit.js';
 import { describe } from './checker.js';
 import { Client } from './client.js';
 import type { Keyspace } from './keyspace.js';
-import type { Model } from './model.js';
-import { commandsOf, type Observation, type Operation } from './operations.js';
+import { type Model, otherDatabaseOf } from './model.js';
+import { type Command, commandsOf, keysOf, type Observation, type Operation } from './operations.js';
 import { Operator, POLICIES, SIZE_REPORT_MS, type Trigger } from './operator.js';
 import { Oracle } from './oracle.js';
 import { describePlan, type Feature, oneIn, type Plan, times, uses } from './plan.js';
@@ -170,6 +170,7 @@ export class EverythingRun {
         for (const [table, peak] of peaks) peaks.set(table, peak.withLargerValuesOf(trial.keyspace(table)));
       }
     }
+    for (const one of [...commands, ...commands]) carryPeak(peaks, one);
     this.recentPeaks = this.recentPeaks.filter(({ untilMs }) => untilMs > this.target.wallMs());
     for (const [table, peak] of peaks) {
       const recent = this.recentPeaks.flatMap((round) => round.peaks.get(table) ?? []);
@@ -222,6 +223,16 @@ export class EverythingRun {
     if (before?.kind === 'integer' && after?.kind === 'array' && this.oracle.knows(table))
       assert.equal(show(after.items[0]!), show(before), 'differs from the model: WATCH missed a removed key');
   }
+}
+
+/** In an order that was not tried, a command may copy or move its source while that is at its largest. */
+function carryPeak(peaks: Map<string, Keyspace>, { table, line }: Command): void {
+  if (!/^(copy|move|rename)/.test(line[0]!)) return;
+  const record = peaks.get(table)?.records.get(line[1]!);
+  const destination = otherDatabaseOf(line) ?? table;
+  const peak = peaks.get(destination);
+  if (record && peak)
+    peaks.set(destination, peak.withLargerValuesOf(peak.with(keysOf(line).at(-1)!, record)));
 }
 
 function complexityOf(operation: Operation): number {
