@@ -267,6 +267,25 @@ test('a late report from before a split evicts nothing', () =>
     assert.equal(await client.call('DBSIZE'), ':100');
   }));
 
+test('a late report from the middle of a split evicts nothing', () =>
+  inCluster(2, async (run) => {
+    const client = run.client(1);
+    const keys = Array.from({ length: 100 }, (_, at) => `key${at} ${'v'.repeat(970)}`);
+    await client.call(`MSET ${keys.join(' ')}; CONFIG SET maxmemory 110000 maxmemory-policy allkeys-lru`);
+    await run.sleep(500);
+    const { replicas, sizeLimits } = run.sim.machines[1]!.node!;
+    const { ownership } = replicas.get(run.table.groups[0]!.groupId)!.state;
+    void run.sim.placement.pm!.manager.operations.splitSlot('default', 0);
+    await run.expect('the handover', () => ownership.needsHandover);
+    sizeLimits.update();
+    const reports = [...sizeLimits['reports'].values()];
+    await run.expect('the split', () => run.table.slots === 3);
+    await run.sleep(500);
+    run.sim.machines[2]!.node!.sizeLimits.onReports(reports);
+    await run.sleep(500);
+    assert.equal(await client.call('DBSIZE'), ':100');
+  }));
+
 test('transactions that write and also read a whole table do not block each other', () =>
   inCluster(2, async (run) => {
     const [first, second] = [run.client(2), run.client(3)];

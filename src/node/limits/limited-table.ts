@@ -82,13 +82,13 @@ export class LimitedTable {
 
   private updateEvictors({ groups }: TableInfo): void {
     for (const [groupId, evictor] of this.evictors) {
-      if (evictor.isCurrent) continue;
+      if (evictor.isCurrent && holdsOwnRange(evictor.slot)) continue;
       evictor.stop();
       this.evictors.delete(groupId);
     }
     for (const { groupId } of groups) {
       const slot = this.deps.getReplica(groupId);
-      if (slot?.isLeaderUpToDate !== true || this.evictors.has(groupId)) continue;
+      if (slot?.isLeaderUpToDate !== true || !holdsOwnRange(slot) || this.evictors.has(groupId)) continue;
       const evictor = new SlotEvictor(this.deps.env, slot);
       evictor.usage.inheritedBytes = this.reportFor(groupId, slot.state.range)?.bytes ?? 0;
       this.evictors.set(groupId, evictor);
@@ -141,6 +141,11 @@ export class LimitedTable {
     if (this.accesses?.measure !== measure) this.accesses = measure && new AccessSketch(measure);
     this.accesses?.reserve([...this.evictors.values()].reduce((sum, { slot }) => sum + slot.state.keys, 0));
   }
+}
+
+/** Between a split or merge and its handover, a slot has its new key range but still its old keys. */
+function holdsOwnRange({ state }: NodeSlot): boolean {
+  return !state.ownership.needsHandover;
 }
 
 function encodeRange(range: Interval): string {
