@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createJobs, runBatch } from '../sim/batch.js';
 
-const FIRST_SEED = 400_000;
+const FIRST_SEED = 500_000;
 const SEEDS = 1000;
 const TWICE_EVERY = 100;
 

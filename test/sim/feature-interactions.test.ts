@@ -150,6 +150,21 @@ for (const slots of [1, 2])
       assert.equal(await watcher.call('MULTI; SET a 2; EXEC'), 'nil');
     }));
 
+for (const [commands, expected] of [
+  ['GET a; SET b 1', '[+OK]'],
+  ['GET a; SET a 1', 'nil'],
+])
+  test(`a watched transaction returns ${expected} behind a pending ${commands}`, () =>
+    inCluster(1, async (run) => {
+      const [watcher, other] = [run.client(2), run.client(2)];
+      await watcher.call('WATCH a');
+      for (const machine of run.sim.machines) run.slowDisk(machine, 50);
+      const { requests } = run.replica(run.sim.machines[1]!, run.table.groups[0]!.groupId)!;
+      other.send(`MULTI; ${commands}; EXEC`);
+      await run.expect('the proposal', () => requests.outstanding > 0);
+      assert.equal(await watcher.call('MULTI; SET a 2; EXEC'), expected);
+    }));
+
 for (const asyncWrite of ['MSET x 1 y 2', `EVAL ${INCR_UNDECLARED} 1 x x`])
   test(`a quorum table keeps its part of a transaction with ${asyncWrite.split(' ')[0]} in an async table`, () =>
     inCluster(1, async (run) => {

@@ -5,8 +5,9 @@
  * the leader tell whether the keys have changed since, and contains their earliest expiry time.
  *
  * The leader runs the check when it admits the transaction. Earlier writes that are not applied yet count as
- * modifying the keys in their arguments. A script or a command without keys may modify any key, so the check is then
- * undecided. It is repeated before the transaction is proposed, once that write has been applied
+ * modifying the keys in their arguments. A script or a command without keys may modify any key, and a transaction
+ * that reads a key may leave it unchanged, so the check is then undecided. It is repeated before the transaction
+ * is proposed, once that write has been applied
  * (`slot/requests/proposals.ts`). The expiry of a watched key or field is detected there too, using the entry's
  * timestamp.
  */
@@ -27,7 +28,7 @@ export function firstWatchedExpiryMs(watched: readonly WatchedKeys[]): number {
   return minOf(watched.map(({ token }) => tokenExpiryMs(token)));
 }
 
-type KeyRules = Pick<StateMachine<unknown>, 'keys' | 'undeclaredKeys'>;
+type KeyRules = Pick<StateMachine<unknown>, 'keys' | 'keysRead' | 'undeclaredKeys'>;
 
 /** `pending` contains the earlier writes that are not applied yet. */
 export function checkWatchedKeys(
@@ -39,6 +40,7 @@ export function checkWatchedKeys(
   const names = watched.map(({ keys }) => keys.map(toKeyName));
   if (!watched.every(({ token }, at) => watches.isUntouched(names[at]!, token))) return 'changed';
   const watchedNames = new Set(names.flat());
+  const isWatched = (key: Buffer): boolean => watchedNames.has(toKeyName(key));
   let isUndecided = false;
   for (const body of pending) {
     // A `'step'` body is an internal command, such as the commit of a cross-slot transaction. Such a
@@ -46,7 +48,12 @@ export function checkWatchedKeys(
     // waiting for the lock. Evictions take no locks.
     if (body.kind === 'step' && body.command.kind !== 'evict') continue;
     if (mayWriteAnyKey(body, stateMachine)) isUndecided = true;
-    else if (keysOfBody(body, stateMachine).some((key) => watchedNames.has(toKeyName(key)))) return 'changed';
+    else if (keysOfBody(body, stateMachine).some(isWatched)) {
+      const isRead =
+        body.kind !== 'step' && body.commands.some((argv) => stateMachine.keysRead?.(argv).some(isWatched));
+      if (!isRead) return 'changed';
+      isUndecided = true;
+    }
   }
   return isUndecided ? 'undecided' : 'unchanged';
 }
