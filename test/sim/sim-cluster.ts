@@ -91,7 +91,8 @@ export class SimCluster {
       settings: scenario.node.slot,
       hasSuspends: scenario.hasSuspends,
       disks: () => this.machines,
-      isDropped: (id) =>
+      isGone: (id, groupId) =>
+        this.machines.some(({ node }) => node?.publishedTopology().isGroupGone(groupId)) ||
         this.placement.pm?.manager.state().tables.every(({ tableId }) => tableId !== id) === true,
       trueTime: {
         nowMs: () => EPOCH_MS + this.scheduler.nowMs,

@@ -34,7 +34,7 @@ export class Durability {
   constructor(
     private readonly reporter: Reporter,
     private readonly disks: () => readonly Disk[],
-    private readonly isDropped: (tableId: number) => boolean = () => false,
+    private readonly isGone: (tableId: number, groupId: number) => boolean = () => false,
   ) {}
 
   committed(slot: NodeSlot, index: number, term: number): void {
@@ -45,8 +45,8 @@ export class Durability {
     // either.
     const before = this.configurations.get(slot) ?? configuration;
     if ([before, configuration].some((each) => quorumVote(each, holds) === 'won')) return;
-    // A follower may delete its replica of a dropped table while its acknowledgment is in flight.
-    if (this.isDropped(tableId)) return;
+    // A follower may delete its replica of a dropped table or a merged slot while its acknowledgment is in flight.
+    if (this.isGone(tableId, groupId)) return;
     const where = configuration.voters.filter(holds).map(nodeIdOf).join(', ');
     this.reporter.fail(
       `group ${groupId}: entry ${index} of term ${term} is committed, but on disk only at [${where}]`,

@@ -39,7 +39,7 @@ export interface InvariantDeps {
   readonly reporter: Reporter;
   readonly settings: NodeSettings['slot'];
   readonly disks: () => readonly Disk[];
-  readonly isDropped?: (tableId: number) => boolean;
+  readonly isGone?: (tableId: number, groupId: number) => boolean;
   readonly trueTime: TrueTime;
   /**
    * True if monotonic clocks may stop during a suspend. Leases are not safe in that case, so they are not
@@ -78,7 +78,7 @@ export class Invariants {
     this.leases = new Leases(reporter);
     this.members = new Members(reporter);
     this.promotions = new Promotions(reporter);
-    this.durability = new Durability(reporter, disks, deps.isDropped);
+    this.durability = new Durability(reporter, disks, deps.isGone);
     this.logs = new Logs(reporter, this.durability);
     this.applied = new Applied(reporter, (entry, groupId) => {
       this.ledger.applied(entry);
