@@ -3,11 +3,13 @@
  * reported as an unreachable node.
  */
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
 import test from 'node:test';
+import { promisify } from 'node:util';
 import { Server } from '@grpc/grpc-js';
 import { ClusterSource } from '../../src/backup/cluster-source.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
-import { RemoteSlotReader } from '../../src/rpc/services/backup-service.js';
+import { backupHandlers, backupService, RemoteSlotReader } from '../../src/rpc/services/backup-service.js';
 import { topologyHandlers, topologyService } from '../../src/rpc/services/topology-service.js';
 import { realEnv } from '../../testkit/real-env.js';
 
@@ -40,4 +42,33 @@ test('a missing token and a node without backup support have specific error mess
   await assert.rejects(async () => {
     for await (const _ of slots.readLog(1, 0)) assert.fail();
   }, /earlier version that does not support backups; upgrade all nodes first/);
+});
+
+test('a node stops reading a slot when the backup abandons the stream', {
+  timeout: 30_000,
+}, async (context) => {
+  const security = loadSecurity({});
+  const reader = new EventEmitter();
+  async function* endless() {
+    try {
+      for (;;) yield { rows: Buffer.alloc(65_536), entries: Buffer.alloc(0) };
+    } finally {
+      reader.emit('closed');
+    }
+  }
+  const server = new Server();
+  server.addService(
+    backupService(),
+    backupHandlers(security, { readState: endless, readLog: endless }, async () => {}),
+  );
+  const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', security.serverCredentials);
+  context.after(() => server.forceShutdown());
+  const slots = new RemoteSlotReader(`127.0.0.1:${port}`, security);
+  context.after(() => slots.close());
+  const closed = once(reader, 'closed');
+  for await (const { rows } of slots.readState(1)) {
+    assert.equal(rows?.length, 65_536);
+    break;
+  }
+  await closed;
 });

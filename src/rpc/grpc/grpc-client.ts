@@ -73,15 +73,21 @@ export class GrpcClient {
    * Makes a server-streaming call. Iteration rejects with a `ServiceError` on failure. The call is canceled
    * if the caller stops iterating early.
    */
-  stream<Response>(method: string, request: object): AsyncIterable<Response> {
+  async *stream<Response>(method: string, request: object): AsyncIterable<Response> {
     const { path, requestSerialize, responseDeserialize } = this.method(method);
-    return this.client.makeServerStreamRequest<object, Response>(
+    const call = this.client.makeServerStreamRequest<object, Response>(
       path,
       requestSerialize,
       responseDeserialize,
       request,
       this.metadata({}),
     );
+    try {
+      yield* call;
+    } finally {
+      // grpc-js leaves the call open when its stream is destroyed, and reports a cancellation as an error.
+      call.on('error', () => {}).cancel();
+    }
   }
 
   duplex<Request, Response>(method: string): ClientDuplexStream<Request, Response> {
