@@ -101,7 +101,7 @@ function keysFromEnvironment(): AwsKeys | undefined {
   if (!accessKeyId && !secretAccessKey) return undefined;
   if (!accessKeyId) throw new Error('AWS_SECRET_ACCESS_KEY is set, but AWS_ACCESS_KEY_ID is not');
   if (!secretAccessKey) throw new Error('AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not');
-  return { accessKeyId, secretAccessKey, sessionToken: process.env.AWS_SESSION_TOKEN };
+  return { accessKeyId, secretAccessKey, sessionToken: process.env.AWS_SESSION_TOKEN || undefined };
 }
 
 function profilePaths(): readonly [credentials: string, config: string] {

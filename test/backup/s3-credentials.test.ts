@@ -7,6 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { openBackupStore } from '../../src/backup/open-store.js';
+import { AwsCredentials } from '../../src/backup/s3-credentials.js';
 import { bucketUrl } from '../../src/backup/s3-store.js';
 import type { BackupStore } from '../../src/backup/store.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
@@ -192,4 +193,10 @@ test('the bucket name is part of the host name only if the TLS certificate cover
   assert.equal(at('plain'), 'https://plain.s3.eu-west-1.amazonaws.com/');
   assert.equal(at('with.dots'), 'https://s3.eu-west-1.amazonaws.com/with.dots/');
   assert.equal(at('plain', 'cn-north-1'), 'https://plain.s3.cn-north-1.amazonaws.com.cn/');
+});
+
+test('an empty session token counts as none', async (context) => {
+  const aws = await AwsMock.start(context);
+  setAwsVariables({ ...aws.variables, ...STATIC_KEYS, AWS_SESSION_TOKEN: '' });
+  assert.equal((await new AwsCredentials(realEnv).keys()).sessionToken, undefined);
 });
