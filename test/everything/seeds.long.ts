@@ -13,9 +13,10 @@ test(`replies and contents match the model in ${SEEDS} seeds (npm run sim -- --e
   await runBatch({
     jobs: createJobs(FIRST_SEED, SEEDS, { testsEverything: true }, TWICE_EVERY),
     onReport: (report) => {
-      if (report.kind === 'failed') failures.push(`seed ${report.seed}: ${report.message}`);
-      else passed++;
-      if (report.kind === 'failed') console.log(failures.at(-1));
+      if (report.kind === 'failed') {
+        failures.push(`seed ${report.seed}: ${report.message}`);
+        console.log(failures.at(-1));
+      } else passed++;
       return false;
     },
   });

@@ -214,6 +214,10 @@ export function selectedTable(url: string, table: string | undefined): string | 
   );
 }
 
+/** The errors of SELECT for an ACL user's name: no table has that name, or the user may not select it. */
+const NOT_A_TABLE_OWNER =
+  /^(ERR (invalid DB index|value is not an integer|SELECT is not allowed)|NOPERM|NOAUTH)/;
+
 /** Returns the table that the user name stands for, or database 0. Only the node can tell a table from an ACL user. */
 export async function tableOfUser(address: ServerAddress): Promise<string> {
   const { user = 'default' } = address;
@@ -224,11 +228,7 @@ export async function tableOfUser(address: ServerAddress): Promise<string> {
   try {
     const [reply] = await retryTransientErrors(client, systemEnv(silentLog), [['SELECT', user]]);
     if (reply?.kind !== 'error') return user;
-    // The user is an ACL user: there is no table of that name, or the user may not select it.
-    if (
-      /^(ERR (invalid DB index|value is not an integer|SELECT is not allowed)|NOPERM|NOAUTH)/.test(reply.text)
-    )
-      return '0';
+    if (NOT_A_TABLE_OWNER.test(reply.text)) return '0';
     throw new Error(`cannot select the table ${JSON.stringify(user)}: ${reply.text}`);
   } finally {
     client.close();

@@ -122,8 +122,8 @@ export class SessionQueue {
   private replacementCount = 0;
   /** The topology's `layout` by which those replacements were routed. */
   private replacementLayout = 0;
-  /** Number of requests in slot queues that may yet be rerouted for the first time. */
-  private unsettledCount = 0;
+  /** Number of requests in slot queues that can be rerouted and are not replacements. */
+  private originalCount = 0;
   /** The `rerouteOrder` of the request that was rerouted last. Its replacements inherit it. */
   private replacedOrder = 0;
 
@@ -272,7 +272,7 @@ export class SessionQueue {
     request.transitionTo('queued');
     request.slotQueue = slotQueue;
     request.sequence = ++this.sequence;
-    if (isOriginal(request)) this.unsettledCount++;
+    if (isOriginal(request)) this.originalCount++;
     request.trace = this.router.tracer?.traceSlotRequest(groupId);
     slotQueue.requests.push(request);
     this.advance(slotQueue);
@@ -482,7 +482,7 @@ export class SessionQueue {
     if (request.isReplacement) this.replacementCount--;
     else {
       request.rerouteOrder = request.sequence;
-      this.unsettledCount--;
+      this.originalCount--;
     }
     const at = rerouting.findLastIndex(({ rerouteOrder }) => rerouteOrder <= request.rerouteOrder) + 1;
     rerouting.splice(at, 0, request);
@@ -497,7 +497,7 @@ export class SessionQueue {
    * meet in one slot, where a script may use the keys of both.
    */
   private reroute(hasPaused = false): void {
-    if (this.isReroutingBusy || this.unsettledCount > 0) return;
+    if (this.isReroutingBusy || this.originalCount > 0) return;
     this.isReroutingBusy = true;
     for (let isFirst = true; this.rerouting.length > 0; isFirst = false) {
       const request = this.rerouting[0]!;
@@ -537,7 +537,7 @@ export class SessionQueue {
     request.trace?.ended(outcome.kind);
     request.source.done(outcome, request.isInterrupted ? undefined : request.leader);
     if (request.isReplacement && !wasRerouted && --this.replacementCount === 0) this.reroute();
-    if (isOriginal(request) && !wasRerouted && --this.unsettledCount === 0) this.reroute();
+    if (isOriginal(request) && !wasRerouted && --this.originalCount === 0) this.reroute();
     this.releaseBarriers(request.arrival);
   }
 

@@ -7,9 +7,8 @@
  * The leader runs the check when it admits the transaction. Earlier writes that are not applied yet count as
  * modifying the keys in their arguments. A script or a command without keys may modify any key, and a transaction
  * that reads a key may leave it unchanged, so the check is then undecided. It is repeated before the transaction
- * is proposed, once that write has been applied
- * (`slot/requests/proposals.ts`). The expiry of a watched key or field is detected there too, using the entry's
- * timestamp.
+ * is proposed, once that write has been applied (`slot/requests/proposals.ts`). The expiry of a watched key or
+ * field is detected there too, using the entry's timestamp.
  */
 import { minOf } from '../../util/lists.js';
 import { toKeyName } from '../model/key-encoding.js';
