@@ -21,14 +21,8 @@ import { createRaftCodec } from '../rpc/codec/raft-codec.js';
 import type { NodeId, PeerTransport, StreamKind } from '../rpc/transport/transport.js';
 import { stateMachine } from '../scripting/state-machine.js';
 import { SearchService } from '../search/service.js';
-import { Checkpointer } from '../slot/checkpoint/checkpointer.js';
-import {
-  appliedIndexLookup,
-  finishInstalls,
-  maxSnapshotStateId,
-  type StoredState,
-  type StoredStates,
-} from '../slot/checkpoint/stored-states.js';
+import type { Checkpointer } from '../slot/checkpoint/checkpointer.js';
+import type { StoredState } from '../slot/checkpoint/stored-states.js';
 import type { Interval } from '../slot/model/position.js';
 import { RaftScheduler } from '../slot/raft-scheduler.js';
 import { SharedPool } from '../slot/state/pool/shared-pool.js';
@@ -47,8 +41,7 @@ import type { NodeServices } from './clients/session-deps.js';
 import type { NodeSettings } from './config/settings.js';
 import { ConsistencyChecker } from './consistency/checker.js';
 import { DiskMonitor, sampleSpaceDuringStart } from './disk/disk-monitor.js';
-import { openNodeBinlog } from './disk/open-binlog.js';
-import { openNodeEngine } from './disk/open-engine.js';
+import { type OpenedStorage, openStorage } from './disk/open-storage.js';
 import { IDENTITY_FILE, type Identity, TOPOLOGY_FILE, toStoredIdentity } from './identity/data-directory.js';
 import {
   createRetryingWriter,
@@ -245,14 +238,10 @@ export class Node implements SessionDeps {
   ): Promise<Node> {
     const { env, fatal, rollbackGuard, backupsNeedLog } = runtime;
     const observers = withStateNotifications(observer, (slot) => node.onStateChanged(slot));
-    // The engine does not ask for the level before its first write, by which time `node` exists.
     const featureLevel = (): number => node.topologyView.featureLevel;
-    const { engine, states, corruptionLog } = await openNodeEngine(runtime, settings.valueLog, featureLevel);
-    const checkpointer = new Checkpointer(env, engine, settings.checkpoint, states.lastStateId, fatal);
-    const binlogOptions = { ...settings.binlog, onPinned: (): void => void checkpointer.runRound() };
-    const recovery = await openNodeBinlog(runtime, binlogOptions, appliedIndexLookup(states));
-    const { binlog } = recovery;
-    checkpointer.skipStateIds(maxSnapshotStateId(recovery.replicas.values()));
+    const storage = await openStorage(runtime, settings, featureLevel, () => node.replicas.degraded);
+    const { engine, checkpointer, corruptionLog } = storage;
+    const { binlog } = storage.recovery;
     const flushMessages = (): void => node.outbox?.flush();
     const scheduler = new RaftScheduler<Reply>(env, binlog, settings.tickMs, fatal, flushMessages);
     const shared = { env, engine, checkpointer, fatal };
@@ -265,7 +254,6 @@ export class Node implements SessionDeps {
       hasPendingSplit: (groupId) => node.topologyView.plannedSplit(groupId) !== undefined,
       diskLow: () => replicas.diskLow,
       onInstalled: (slot) => observers.snapshotInstalled?.(slot),
-      onCorrupt: (slot, reason) => replicas.quarantine(slot, reason),
     });
     const replicas = new Replicas({
       ...shared,
@@ -286,6 +274,7 @@ export class Node implements SessionDeps {
       isDown: (nodeId) => nodeId !== node.nodeId && !node.isReachable(nodeId),
       announceBusy: (forMs) => node.sendHeartbeat(forMs),
       ...{ featureLevel, rollbackGuard, backupsNeedLog },
+      engineRepair: runtime.engineRepair,
       clusterTime: (atMs) => node.clusterClock.timeAt(atMs),
       intervalOf: (groupId) => node.topologyView.intervalOf(groupId),
     });
@@ -301,7 +290,7 @@ export class Node implements SessionDeps {
       createView(() => node),
       pid,
     );
-    await node.recover(recovery, states);
+    await node.recover(storage);
     return node;
   }
 
@@ -391,10 +380,11 @@ export class Node implements SessionDeps {
     await this.topologyFile.close();
   }
 
-  /** Completes any snapshot installation that a crash interrupted, then starts all components. */
-  private async recover(recovery: OpenedBinlog, states: StoredStates): Promise<void> {
+  private async recover({ recovery, stored }: OpenedStorage): Promise<void> {
     if (recovery.replicasMayBeMissing) this.replicas.unidentified.suspectLoss(recovery.corruption[0]!);
-    const stored = await finishInstalls(this.engine, states, recovery.replicas.values());
+    for (const id of stored.keys())
+      if (!recovery.replicas.has(id))
+        this.replicas.unidentified.add(id, `the binlog has no record of replica ${id}`);
     const stopSampling = sampleSpaceDuringStart({ env: this.runtime.env, binlog: this.binlog });
     await this.start(recovery.replicas, stored).finally(stopSampling);
   }
@@ -408,6 +398,12 @@ export class Node implements SessionDeps {
     if (topology !== undefined) this.routing.adopt(new TopologyView(topology));
     for (const replica of recovered.values())
       await this.replicas.reopen(replica, stored.get(replica.replicaId));
+    const { corruption } = this.topologyFile;
+    if (corruption !== undefined) {
+      // The built-in PM needs the topology in order to start, so only another node can supply it.
+      if ([...this.replicas.all].every(({ unreadable }) => unreadable.isOnlyCopy)) throw corruption;
+      this.runtime.env.log.error('the stored topology is corrupt; waiting for the placement manager');
+    }
     await this.replicas.finishRecovery(this.topologyView, this.nodeId);
     this.scheduler.start();
     this.nodeHeartbeat.start();

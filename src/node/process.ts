@@ -25,6 +25,7 @@ import { type Env, pause, silentLog } from '../runtime/env.js';
 import { memoryLimits } from '../runtime/memory-limit.js';
 import { openProcessDirectory, waitForStopSignal } from '../runtime/process.js';
 import { awakeMs, cachedAwakeMs, systemEnv } from '../runtime/system-env.js';
+import { SyncMarkFile } from '../storage/binlog/sync-mark.js';
 import { isCorruption } from '../storage/corruption.js';
 import { DiskFull } from '../storage/disk-full.js';
 import { CRITICAL_FRACTION } from '../storage/disk-space.js';
@@ -68,6 +69,7 @@ import {
   markEngineSuspect,
   type NodeDisk,
 } from './disk/engine-lifecycle.js';
+import { LevelRepair } from './disk/engine-repair.js';
 import { ManualCompaction } from './disk/manual-compaction.js';
 import { measureSlots } from './disk/measure-slots.js';
 import { loadOrCreateRegistrationKey } from './identity/json-files.js';
@@ -81,7 +83,7 @@ import type { Counters } from './stats/rates.js';
 import { SpanExporter } from './stats/span-exporter.js';
 import { createSystemStats } from './stats/system-stats.js';
 import { isSupervised, SupervisorLink } from './supervisor-link.js';
-import { readTopology } from './topology/topology-file.js';
+import { readTopologyIfIntact } from './topology/topology-file.js';
 
 /** How long a node that is shutting down tries to transfer its leaderships. */
 const LEADERSHIP_TRANSFER_TIMEOUT_MS = 2000;
@@ -239,7 +241,7 @@ class NodeProcess {
     this.sessionDeps = new StartupSessionDeps(
       statsEnv,
       view,
-      await readTopology(nodeFiles(config.dataDir)),
+      await readTopologyIfIntact(nodeFiles(config.dataDir)),
       config.databases,
     );
     this.clientTls = await startClientTls(config, env);
@@ -369,6 +371,8 @@ class NodeProcess {
       files: disk.files,
       name: config.name,
       ...this.createEngineOpener(),
+      engineRepair: new LevelRepair(config.dataDir, env.log),
+      syncMark: new SyncMarkFile(env, config.dataDir),
       connectPeers: (identity) => this.connectPeers(identity),
       placement: (registrationKey, identity) => {
         this.placement = new GrpcPlacementClient({

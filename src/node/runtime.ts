@@ -6,7 +6,8 @@ import type { Boot, PlacementClient } from '../cluster/topology.js';
 import type { PeerTransport } from '../rpc/transport/transport.js';
 import type { Env } from '../runtime/env.js';
 import type { BinlogEntry } from '../storage/binlog/binlog.js';
-import type { Engine } from '../storage/engine/engine.js';
+import type { SyncMark } from '../storage/binlog/sync-mark.js';
+import type { Engine, EngineRange } from '../storage/engine/engine.js';
 import type { Files } from '../storage/files.js';
 import type { Identity } from './identity/data-directory.js';
 import type { RollbackGuard } from './identity/rollback-guard.js';
@@ -25,6 +26,8 @@ export interface NodeRuntime {
   openEngine(): Promise<Engine>;
   /** Moves a corrupt engine to a quarantine directory and opens an empty one. */
   replaceEngine?(): Promise<Engine>;
+  readonly engineRepair?: EngineRepair;
+  readonly syncMark?: SyncMark;
   /** Opens the streams to and from the peers, using this identity. Called once. */
   connectPeers(identity: Identity): Promise<PeerTransport>;
   /** Creates the PM client. `registrationKey` has already been persisted. */
@@ -48,6 +51,19 @@ export interface NodeRuntime {
   cpuContention?(): number;
   /** Stops the process. The node must not do any more work after this call. */
   fatal(error: unknown): void;
+}
+
+/** The keys that a bad block of the storage engine may have held. */
+export interface LostRange extends EngineRange {
+  readonly reason: string;
+}
+
+/** Repairs the storage engine's files (`node/disk/engine-repair.ts`). */
+export interface EngineRepair {
+  excise(): Promise<boolean>;
+  lostRanges(): Promise<readonly LostRange[]>;
+  forgetLostRanges(): Promise<void>;
+  deleteReplacedEngines(): Promise<void>;
 }
 
 /** Callbacks for observers of a node, such as the simulator's checks. */

@@ -11,7 +11,7 @@ import { isMainThread } from 'node:worker_threads';
 
 const GROUP_AND_OTHER_BITS = 0o077;
 const TALUS_FILE_NAMES =
-  /^(pid|log|metadata|binlog|engine[-.\w]*|(identity|boot|topology|registration|damage|binlog-bounds)\.json|(node|pm)\.yaml)$/;
+  /^(pid|log|metadata|binlog(-synced)?|engine[-.\w]*|(identity|boot|topology|registration|damage|binlog-bounds)\.json|(node|pm)\.yaml)$/;
 
 /** Sets the umask so that only the owner can access files that this process creates from now on. */
 export function setPrivateUmask(): void {

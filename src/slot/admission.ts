@@ -83,6 +83,9 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
       if (this.slot.isDiskFullFor(request.body))
         return request.done({ kind: 'rejected', reason: 'diskFull' });
       if (this.isTableFullFor(request.body)) return request.done({ kind: 'rejected', reason: 'tableFull' });
+      const { unreadable } = this.slot;
+      if (unreadable.blocksWrite(request.body))
+        return request.done({ kind: 'rejected', reason: unreadable.rejection });
     }
     const { blocking } = this.slot.stateMachine;
     if (request.blockingPart !== undefined && blocking !== undefined)

@@ -171,5 +171,7 @@ export type SlotEvent =
    */
   | { readonly kind: 'digestDue'; readonly command: DigestCommand }
   | AsyncEvent
+  /** A read has met corrupt data. The replica can continue without it. */
+  | { readonly kind: 'unreadable'; readonly error: Error }
   /** The replica cannot continue, because its data is corrupt or a disk has failed. */
   | { readonly kind: 'failed'; readonly error: unknown };

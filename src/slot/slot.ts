@@ -55,6 +55,7 @@ import type { StateMachine } from './model/state-machine.js';
 import type { SlotRequest } from './requests/request.js';
 import type { RequestTracker } from './requests/request-tracker.js';
 import type { ServedSlot } from './requests/served-slot.js';
+import { UnreadableData } from './requests/unreadable-data.js';
 import type { AckQuery } from './requests/wait-acks.js';
 import { Serving } from './serving.js';
 import type {
@@ -93,6 +94,7 @@ export class Slot<R>
   readonly raft: Raft;
   readonly clock: SlotClock;
   readonly loader: Loader;
+  readonly unreadable: UnreadableData = new UnreadableData(this);
   readonly applier: Applier<R>;
   readonly freezer: Freezer;
   readonly serving: Serving<R>;

@@ -42,7 +42,7 @@ const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', str
 };
 
 const EXCLUDED_FEATURES = {
-  'matter only between versions': 'FIRST SCRIPT_LEVEL_CHECK NEW_DUMP_FORMATS',
+  'matter only between versions': 'FIRST SCRIPT_LEVEL_CHECK NEW_DUMP_FORMATS CORRUPT_REJECTION',
   'consist of the splits, merges and moves above':
     'SetTableSlots UpdateTable DrainNode DrainMachine ActivateNode Rebalance ReplaceNode RemoveNode CancelOperation',
   'may lose data by design': 'UNSAFE_RECOVERY RecoverSlot',

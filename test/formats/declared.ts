@@ -31,7 +31,7 @@ type StoredShapes = Shape<{
   'backup.json': StoredBackupTime;
   'runs.json': StoredRuns;
   'damage.json': CorruptionRecord[];
-  'topology.json': Topology;
+  'topology.json': Topology & { readonly checksum?: number };
   'topology-changes/*.json': TopologyChange;
   'meta/cluster': ClusterRecord;
   'meta/nodes/*': NodeRecord;

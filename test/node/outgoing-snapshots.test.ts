@@ -64,7 +64,6 @@ function createLeader(
     hasPendingSplit: () => isSplitPending,
     diskLow: () => false,
     onInstalled: () => {},
-    onCorrupt: (_slot, reason) => fail(reason),
     fatal: fail,
   });
   return { clock, snapshots, started };

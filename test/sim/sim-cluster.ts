@@ -50,6 +50,8 @@ export interface SimClusterOptions {
   readonly turnEach?: boolean;
   /** Log messages that would fail the run, but that the test provokes on purpose. */
   readonly expectedFaults?: RegExp;
+  /** Set if the test changes synced data, so that the disks no longer show what was durable. */
+  readonly corruptsDisks?: boolean;
   /** Receives the nodes' log lines. By default they are discarded. */
   readonly logLine?: (line: string) => void;
 }
@@ -90,6 +92,7 @@ export class SimCluster {
       },
       settings: scenario.node.slot,
       hasSuspends: scenario.hasSuspends,
+      corruptsDisks: options.corruptsDisks === true,
       disks: () => this.machines,
       isGone: (id, groupId) =>
         this.machines.some(({ node }) => node?.publishedTopology().isGroupGone(groupId)) ||
@@ -426,6 +429,8 @@ export const SIGNIFICANT_LOG_MESSAGES: Readonly<
   'planner failed and was disabled': [undefined, true],
   'truncated unacknowledged batch at end of binlog': ['torn tail truncated at recovery'],
   'the binlog is corrupt': [undefined, true],
+  'a value log file is corrupt': [undefined, true],
+  'replica is corrupt; some of its keys cannot be read': [undefined, true],
   'replica is corrupt; quarantined': [undefined, true],
   'the storage engine is corrupt; replacing it with an empty one': [undefined, true],
   'malformed message from a peer': [undefined, true],

@@ -14,8 +14,8 @@
  * After a crash, pending operations of the old object never complete. `incarnation` returns a new object for
  * the surviving data.
  *
- * Not modeled: creating a directory is durable immediately, and reads only fail through `corrupt` and
- * `fault`.
+ * Not modeled: creating a directory is durable immediately, and reads only fail through `corrupt`,
+ * `breakSector` and `fault`.
  */
 
 import type { Random } from '../../src/runtime/random.js';
@@ -34,6 +34,8 @@ interface Inode {
   durable: Buffer;
   /** The buffer that contains `cached`, possibly with spare capacity. */
   backing: Buffer;
+  /** Reads that include one of these offsets fail with EIO. */
+  badOffsets?: readonly number[];
 }
 
 /** State that all incarnations share. */
@@ -114,6 +116,17 @@ export class SimFiles implements Files {
     this.disk.crashes += 1;
   }
 
+  breakSector(path: string, offset: number): void {
+    const inode = this.inode(path);
+    inode.badOffsets = [...(inode.badOffsets ?? []), offset];
+  }
+
+  /** Removes a file behind the process's back. Open handles keep working. */
+  lose(path: string): void {
+    this.disk.names.delete(path);
+    this.disk.durableNames.delete(path);
+  }
+
   set capacityBytes(bytes: number) {
     this.disk.capacityBytes = bytes;
   }
@@ -147,9 +160,7 @@ export class SimFiles implements Files {
   }
 
   read(path: string, offset: number, length: number): Promise<Buffer> {
-    return this.effect(`read ${path}`, () =>
-      Buffer.from(this.inode(path).cached.subarray(offset, offset + length)),
-    );
+    return this.effect(`read ${path}`, () => Buffer.from(readInode(this.inode(path), offset, length)));
   }
 
   openForReading(path: string): Promise<ReadFile> {
@@ -157,8 +168,8 @@ export class SimFiles implements Files {
       const inode = this.inode(path);
       return {
         read: (offset, length) =>
-          this.effect(`read ${path}`, () => Buffer.from(inode.cached.subarray(offset, offset + length))),
-        readNow: (offset, length, into) => inode.cached.subarray(offset, offset + length).copy(into),
+          this.effect(`read ${path}`, () => Buffer.from(readInode(inode, offset, length))),
+        readNow: (offset, length, into) => readInode(inode, offset, length).copy(into),
         close: () => this.effect(`closeReader ${path}`, () => {}),
       };
     });
@@ -167,7 +178,7 @@ export class SimFiles implements Files {
   readFile(path: string): Promise<Buffer | undefined> {
     return this.effect(`readWhole ${path}`, () => {
       const inode = this.disk.names.get(path);
-      return inode && Buffer.from(inode.cached);
+      return inode && Buffer.from(readInode(inode, 0, inode.cached.length));
     });
   }
 
@@ -291,6 +302,13 @@ const BACKING_BYTES_MIN = 1024;
 
 function newInode(): Inode {
   return { cached: EMPTY_BUFFER, durable: EMPTY_BUFFER, backing: EMPTY_BUFFER };
+}
+
+function readInode({ cached, badOffsets }: Inode, offset: number, length: number): Buffer {
+  const bytes = cached.subarray(offset, offset + length);
+  if (badOffsets?.some((bad) => bad >= offset && bad < offset + bytes.length))
+    throw systemError('EIO', 'read');
+  return bytes;
 }
 
 function grow(inode: Inode, chunk: Uint8Array): void {

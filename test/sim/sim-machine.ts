@@ -18,6 +18,7 @@ import type { NodeObserver, NodeRuntime } from '../../src/node/runtime.js';
 import type { Log } from '../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
+import type { BinlogPosition } from '../../src/storage/binlog/sync-mark.js';
 import { DiskFull } from '../../src/storage/disk-full.js';
 import type { Engine } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
@@ -96,6 +97,8 @@ export class SimMachine {
   /** The logs that would survive a power failure. */
   readonly image: DurableImage;
   engine: MemoryEngine;
+  /** The binlog's sync mark. It is never synced, so a power failure loses it. */
+  private synced: BinlogPosition | undefined;
   private transport: SimTransport | undefined;
   /** Source of the node's load reports to PM, in scenarios where commands have a cost. */
   activity: ActivityReader | undefined;
@@ -159,6 +162,7 @@ export class SimMachine {
       this.files.kill();
       this.engine = this.engine.kill(random);
     } else {
+      this.synced = undefined;
       if (this.files.crash(random, mode)) this.deps.counted('unsynced data lost');
       this.engine = this.engine.crash(mode === 'drop' ? NOTHING_SURVIVES : random);
     }
@@ -260,6 +264,13 @@ export class SimMachine {
       env: proc,
       files: deps.watch?.files(this, this.files) ?? this.files,
       openEngine: async () => deps.watch?.engine(this, this.engine) ?? this.engine,
+      syncMark: {
+        read: async () => this.synced,
+        advance: (position) => {
+          if (proc.alive) this.synced = position;
+        },
+        flush: async () => {},
+      },
       connectPeers: async (identity) => {
         this.nodeId = identity.nodeId;
         this.transport = deps.network.listen(identity.nodeId, proc);

@@ -333,7 +333,6 @@ export class GroupHarness {
       hasPendingSplit: () => false,
       diskLow: () => gauges.diskLow,
       onInstalled: () => event(`snapshot at ${slot.appliedPosition.index}`),
-      onCorrupt: () => {},
       fatal: stop,
     });
     const slot: Slot<string> = new Slot<string>(id, descriptor, state, undefined, undefined, {

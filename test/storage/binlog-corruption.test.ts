@@ -271,9 +271,10 @@ test('a state ahead of the log, or a log that starts after the state, is reporte
 test('a corrupt replica blocks purging until its tombstone is written', async () => {
   const small = { segmentBytes: 500, binlogBytesMax: 600 };
   const batches: BinlogRecord[][] = [[descriptor(1), descriptor(2)]];
-  for (let i = 1; i <= 60; i++) batches.push([hardState(1, i, 1)]);
+  batches.push([hardState(1, 1, 1)]);
+  for (let i = 1; i <= 60; i++) batches.push([hardState(2, i, 1)]);
   const files = await writeLog(batches, small);
-  const [, frame] = (await framesOf(files)).slice(-2);
+  const [, , frame] = await framesOf(files);
   files.corrupt(FIRST, flip(frame!.start + 16));
   const pinned: number[] = [];
   const opened = await open(files, undefined, { ...small, onPinned: (id) => pinned.push(id) });

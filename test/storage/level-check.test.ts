@@ -10,7 +10,11 @@ import { after, before, test } from 'node:test';
 import { isCorruption } from '../../src/storage/corruption.js';
 import { openChecksumEngine } from '../../src/storage/engine/checksum-engine.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
-import { openEngineDirectory, quarantineEngine } from '../../src/storage/engine/engine-directory.js';
+import {
+  deleteQuarantinedEngines,
+  openEngineDirectory,
+  quarantineEngine,
+} from '../../src/storage/engine/engine-directory.js';
 import {
   checkLevelDirectory,
   filterTableFiles,
@@ -307,7 +311,7 @@ test('any flipped bit in the manifest or log is detected, unless it is in the la
   }
 });
 
-test('only the newest quarantined engine is kept, and a new engine can be created in its place', async () => {
+test('quarantined engines are kept until they are deleted, and a new engine can be created in their place', async () => {
   const directory = join(root, 'home', 'engine');
   for (const round of [1, 2, 3]) {
     const engine = await openChecksumEngine(await openLevelEngine(directory));
@@ -316,6 +320,8 @@ test('only the newest quarantined engine is kept, and a new engine can be create
     });
     await engine.close();
     assert.equal(await quarantineEngine(directory), `${directory}.damaged-${round}`);
-    assert.deepEqual(await listFileNames(join(root, 'home')), [`engine.damaged-${round}`]);
+    assert.equal((await listFileNames(join(root, 'home'))).length, round);
   }
+  assert.equal(await deleteQuarantinedEngines(directory), 3);
+  assert.deepEqual(await listFileNames(join(root, 'home')), []);
 });

@@ -76,6 +76,7 @@ export interface CommandStateMachine {
   undeclaredKeys(argv: Args): UndeclaredKeys | undefined;
   isBlindWrite(argv: Args): boolean;
   mayNeedSpace(argv: Args): boolean;
+  readonly corruptReply: Reply;
   /** Returns the keys that the command reads but does not change. */
   keysRead(argv: Args): readonly Buffer[];
   /**
@@ -143,6 +144,10 @@ export function createStateMachine(
     undeclaredKeys,
     isBlindWrite,
     mayNeedSpace,
+    // The write is in the log, so it takes effect in a restored backup.
+    corruptReply: error(
+      'UNCERTAIN the stored value is corrupt and has no other replica; restore a backup or run talus salvage',
+    ),
     keysRead,
     fastPathKey: mayOnlyRead,
     returnsData: (argv) => lookupCommand(argv)?.group === 'scripting',

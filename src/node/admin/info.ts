@@ -252,7 +252,7 @@ function replicaFields(node: Node): Section {
   const slots = [...node.replicas.all];
   return [
     ['replicas', String(slots.length)],
-    ['replicas_damaged', String(node.replicas.corrupt.size)],
+    ['replicas_damaged', String(node.replicas.corrupt.size + node.replicas.degraded.members.length)],
     ['slots_led', String(slots.filter((slot) => slot.isLeader).length)],
     ['snapshots_sent', String(node.snapshots.stats.sent)],
     ['snapshots_received', String(node.snapshots.stats.received)],

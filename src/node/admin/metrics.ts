@@ -190,8 +190,8 @@ function electionMetric(metric: AddMetric, node: Node): void {
 function healthMetrics(metric: AddMetric, node: Node): void {
   metric(
     'replicas_damaged',
-    'Number of replicas that are quarantined because of corruption',
-    () => node.replicas.corrupt.size,
+    'Number of replicas that are quarantined or degraded because of corruption',
+    () => node.replicas.corrupt.size + node.replicas.degraded.members.length,
   );
   const largest = (field: 'lagMs' | 'lagEntries'): number =>
     node.health.lags.reduce((max, lag) => Math.max(max, lag[field]), 0);

@@ -10,7 +10,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isManagerTable } from '../../cluster/manager-table.js';
-import type { Topology } from '../../cluster/topology.js';
 import { ownManagerAddress } from '../../rpc/placement/manager-addresses.js';
 import { fetchMembership, type Membership } from '../../rpc/placement/startup-check.js';
 import { loadSecurityFromSettings } from '../../rpc/security/credentials.js';
@@ -19,8 +18,8 @@ import { openProcessDirectory } from '../../runtime/process.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import type { NodeConfig } from '../config/config.js';
-import { IDENTITY_FILE, TOPOLOGY_FILE } from '../identity/data-directory.js';
-import { readJson } from '../identity/json-files.js';
+import { IDENTITY_FILE } from '../identity/data-directory.js';
+import { readTopologyIfIntact } from '../topology/topology-file.js';
 import { advertisedAddress } from './data-directory-check.js';
 import { writeInitialFiles } from './init-cluster.js';
 
@@ -69,7 +68,7 @@ export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Pro
  * (PM) process, which `pm` then does not list.
  */
 export async function bootstrapWarnings({ bootstrap, dataDir }: NodeConfig): Promise<readonly string[]> {
-  const topology = bootstrap ? await readJson<Topology>(nodeFiles(dataDir), TOPOLOGY_FILE) : undefined;
+  const topology = bootstrap ? await readTopologyIfIntact(nodeFiles(dataDir)) : undefined;
   if (topology === undefined || topology.tables.some(isManagerTable)) return [];
   return [
     "this cluster's metadata is stored by a separate PM process: reads and writes work, but the cluster cannot be changed until that PM is running (with Docker, use compose.pm.yaml)",

@@ -21,7 +21,7 @@ import { nodeFiles } from '../../storage/node-files.js';
 import type { NodeConfig } from '../config/config.js';
 import { type DataDirectoryInfo, type Identity, readDataDirectory } from '../identity/data-directory.js';
 import { REGISTRATION_FILE, readJson } from '../identity/json-files.js';
-import { readTopology } from '../topology/topology-file.js';
+import { readTopologyIfIntact } from '../topology/topology-file.js';
 
 export interface Ports {
   readonly resp: number;
@@ -110,7 +110,7 @@ async function rejectClone(
   { clusterId, nodeId }: Identity,
   clientOptions: Parameters<typeof exchangeAddresses>[1],
 ): Promise<void> {
-  const topology = await readTopology(nodeFiles(dataDir));
+  const topology = await readTopologyIfIntact(nodeFiles(dataDir));
   const recorded = topology?.nodes.find((node) => node.nodeId === nodeId);
   if (recorded === undefined) return;
   const address = hostPort(recorded.host, recorded.peerPort);

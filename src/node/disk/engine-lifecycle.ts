@@ -4,8 +4,8 @@
  *
  * The table files (SSTables) of a large engine are verified in the background after it has opened: slowly,
  * one at a time, and each only once. Tables written by this process are not verified. A corrupt block stops
- * the process. The next startup then verifies all tables and quarantines the engine, and every replica is
- * rebuilt.
+ * the process. The next startup then verifies all tables and removes the bad blocks
+ * (`node/disk/engine-repair.ts`).
  */
 import { writeFileSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';

@@ -6,19 +6,26 @@
 import { pause, yieldToEventLoop } from '../../runtime/env.js';
 import type { BinlogOptions } from '../../storage/binlog/binlog.js';
 import { type OpenedBinlog, openBinlog, type ReplicaIdentity } from '../../storage/binlog/recovery.js';
+import { catchCorruption } from '../../storage/corruption.js';
 import type { NodeRuntime } from '../runtime.js';
 
 /** Pause after every 4 MiB, which limits the scrub to about 40 MiB/s and a tenth of a CPU core. */
 const SCRUB_PAUSE_MS = 100;
 
 export async function openNodeBinlog(
-  { env, files, fatal, backupsNeedLog }: NodeRuntime,
+  { env, files, fatal, backupsNeedLog, syncMark }: NodeRuntime,
   options: Omit<BinlogOptions, 'yieldToEventLoop' | 'purgesEarly'>,
   appliedIndexOf: (replica: ReplicaIdentity) => number,
 ): Promise<OpenedBinlog> {
   const opened = await openBinlog(
     files,
-    { ...options, purgesEarly: () => !backupsNeedLog?.(), yieldToEventLoop: () => yieldToEventLoop(env) },
+    {
+      ...options,
+      syncMark,
+      onCorrupt: ({ message }) => env.log.error('the binlog is corrupt', { place: message }),
+      purgesEarly: () => !backupsNeedLog?.(),
+      yieldToEventLoop: () => yieldToEventLoop(env),
+    },
     appliedIndexOf,
   );
   const { tornBytes, corruption } = opened;
@@ -28,6 +35,7 @@ export async function openNodeBinlog(
     .scrub(() => pause(env, SCRUB_PAUSE_MS))
     .then((segments) => {
       if (segments > 0) env.log.info('binlog scrub finished; all segments are intact', { segments });
-    }, fatal);
+    }, catchCorruption)
+    .catch(fatal);
   return opened;
 }

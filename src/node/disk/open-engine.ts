@@ -1,28 +1,31 @@
 /**
- * Opens a node's storage engine. If the engine is corrupt, moves it to a quarantine directory and creates an
- * empty one.
- *
- * Any corruption discards the entire engine, because LevelDB would keep a bad block and fail at its next
- * compaction. The loss does not need to be recorded: with an empty engine, a replica whose log is still
+ * Opens a node's storage engine. If LevelDB's files are corrupt, it removes the bad blocks
+ * (`node/disk/engine-repair.ts`). If that is not enough, it moves the engine to a quarantine directory and creates
+ * an empty one. That loss does not need to be recorded: with an empty engine, a replica whose log is still
  * complete replays it, and binlog recovery reports every other replica as corrupt.
  *
- * A slot whose only replica is in the corrupt engine cannot be rebuilt. In that case nothing is moved, and
+ * A slot whose only replica is in the corrupt engine cannot be rebuilt. In that case nothing is changed, and
  * the node fails to start.
  */
 
 import { VALUE_LOG_LEVEL } from '../../cluster/features.js';
-import { readStoredStates, type StoredStates } from '../../slot/checkpoint/stored-states.js';
+import {
+  readStoredStates,
+  type StoredState,
+  type StoredStates,
+} from '../../slot/checkpoint/stored-states.js';
 import { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
+import { stateRange } from '../../slot/model/key-encoding.js';
 import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
-import { isCorruption } from '../../storage/corruption.js';
+import { catchCorruption, isCorruption } from '../../storage/corruption.js';
 import { openChecksumEngine } from '../../storage/engine/checksum-engine.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import type { ValueLogDeps, ValueLogSettings } from '../../storage/values/options.js';
+import type { CorruptionListener, ValueLogDeps, ValueLogSettings } from '../../storage/values/options.js';
 import { openValueLogEngine } from '../../storage/values/value-log-engine.js';
 import { plural } from '../../util/plural.js';
 import { IDENTITY_FILE, type Identity } from '../identity/data-directory.js';
 import { readJson } from '../identity/json-files.js';
-import { CorruptionLog, findSoleReplicas } from '../replicas/corrupt-replicas.js';
+import { CorruptionLog, findSoleReplicas, SALVAGE_ADVICE } from '../replicas/corrupt-replicas.js';
 import type { NodeRuntime } from '../runtime.js';
 import { readTopology } from '../topology/topology-file.js';
 import { TopologyView } from '../topology/topology-view.js';
@@ -40,15 +43,32 @@ export async function openNodeEngine(
   runtime: NodeRuntime,
   settings: ValueLogSettings,
   featureLevel: () => number,
+  listener?: CorruptionListener,
 ): Promise<OpenedEngine> {
   const corruptionLog = new CorruptionLog(runtime.files);
   await corruptionLog.load();
   const { env, files } = runtime;
   const mayCreate = (): boolean => featureLevel() >= VALUE_LOG_LEVEL;
   return {
-    ...(await openOrReplace(runtime, { env, files, settings, layout: ROW_LAYOUT, mayCreate })),
+    ...(await openOrReplace(runtime, { env, files, settings, layout: ROW_LAYOUT, mayCreate, listener })),
     corruptionLog,
   };
+}
+
+/** Records the replicas whose rows the engine has lost as corrupt. Must be called before any replica is opened. */
+export async function recordEngineLosses(
+  { engineRepair }: NodeRuntime,
+  { engine, states, corruptionLog }: OpenedEngine,
+  stored: ReadonlyMap<number, StoredState>,
+): Promise<void> {
+  for (const [replicaId, reason] of states.unreadable ?? []) await corruptionLog.add(replicaId, reason);
+  const ranges = (await engineRepair?.lostRanges()) ?? [];
+  if (ranges.length === 0) return;
+  for (const [replicaId, { stateId }] of stored) {
+    const lost = ranges.find((range) => engine.isStoredIn(stateRange(stateId), range));
+    if (lost !== undefined) await corruptionLog.add(replicaId, lost.reason);
+  }
+  await engineRepair!.forgetLostRanges();
 }
 
 async function openOrReplace(
@@ -60,6 +80,10 @@ async function openOrReplace(
   } catch (error) {
     if (!isCorruption(error) || runtime.replaceEngine === undefined) throw error;
     await requireNoSoleReplicas(runtime, error);
+    if (await runtime.engineRepair?.excise()) {
+      const repaired = await openAndRead(() => runtime.openEngine(), values).catch(catchCorruption);
+      if (!(repaired instanceof Error)) return repaired;
+    }
     const { replaceEngine } = runtime;
     runtime.env.log.error('the storage engine is corrupt; replacing it with an empty one', {
       damage: error.message,
@@ -96,7 +120,6 @@ async function requireNoSoleReplicas({ files }: NodeRuntime, error: Error): Prom
   if (first === undefined) return;
   throw new Error(
     `the storage engine is corrupt (${error.message}) and contains the only replica of ${plural(soleReplicas.length, 'slot')}, ` +
-      `including slot ${first.slot} of table ${first.table.name}. Nothing was changed. Restore the corrupt file, or move the engine directory away ` +
-      'to start without that data',
+      `including slot ${first.slot} of table ${first.table.name}. Nothing was changed. ${SALVAGE_ADVICE}`,
   );
 }

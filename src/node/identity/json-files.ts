@@ -2,24 +2,41 @@
  * Reads and writes a node's small metadata files, such as its identity and the last known topology. Each file
  * is always written in full. The format is JSON so that operators can read the files.
  */
+import { crc32c } from '@node-rs/crc32';
 import { type Env, pause } from '../../runtime/env.js';
 import type { Random } from '../../runtime/random.js';
+import { CorruptionError, isBadSector } from '../../storage/corruption.js';
 import { isDiskFull } from '../../storage/disk-full.js';
 import type { Files } from '../../storage/files.js';
 
 export const REGISTRATION_FILE = 'registration.json';
 const DISK_FULL_RETRY_MS = 500;
 
+/** Earlier releases ignore this field, and never write one on the first line. */
+const CHECKSUM_LINE = /^\{"checksum": (\d+),\n/;
+
+/** Returns undefined if the file does not exist. Rejects with a `CorruptionError` if it cannot be read. */
 export async function readJson<T>(files: Files, path: string): Promise<T | undefined> {
-  const bytes = await files.readFile(path);
-  if (bytes === undefined) return undefined;
   try {
-    return JSON.parse(bytes.toString()) as T;
+    const text = (await files.readFile(path))?.toString();
+    if (text === undefined) return undefined;
+    const checksum = CHECKSUM_LINE.exec(text)?.[1];
+    const json = text.replace(CHECKSUM_LINE, '{\n');
+    if (checksum !== undefined && Number(checksum) !== crc32c(json))
+      throw new SyntaxError('checksum mismatch');
+    return JSON.parse(json) as T;
   } catch (error) {
-    throw new Error(
+    if (!(error instanceof SyntaxError) && !isBadSector(error)) throw error;
+    throw new CorruptionError(
       `${path} is corrupt (${(error as Error).message}): restore the file, or start the node with an empty data-dir`,
     );
   }
+}
+
+/** Like `encodeJson`, with a checksum that `readJson` verifies. It is for objects that operators never edit. */
+export function encodeCheckedJson(value: object): Buffer {
+  const json = encodeJson(value);
+  return Buffer.concat([Buffer.from(`{"checksum": ${crc32c(json)},`), json.subarray(1)]);
 }
 
 /** Writes a JSON file. The file is durable when the promise resolves. */

@@ -9,6 +9,7 @@
  * accepts the risk can delete that file.
  */
 import type { Env } from '../../runtime/env.js';
+import { catchCorruption } from '../../storage/corruption.js';
 import type { Files } from '../../storage/files.js';
 import type { NodeSlot } from '../node-slot.js';
 import { readJson, writeJson } from './json-files.js';
@@ -40,7 +41,9 @@ export class RollbackGuard {
   ) {}
 
   static async read(files: Files, env: Pick<Env, 'log'>): Promise<RollbackGuard> {
-    const stored = await readJson<{ readonly evidence: string }>(files, ROLLED_BACK_FILE);
+    const stored = await readJson<{ readonly evidence: string }>(files, ROLLED_BACK_FILE).catch((error) => ({
+      evidence: catchCorruption(error).message,
+    }));
     if (stored !== undefined) env.log.warn(`this node ${CATCHING_UP_WARNING}`, stored);
     return new RollbackGuard(files, env, stored !== undefined);
   }

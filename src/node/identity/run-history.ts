@@ -19,6 +19,7 @@ import { join } from 'node:path';
 import type { Boot } from '../../cluster/topology.js';
 import type { RunMark, RunMarks } from '../../rpc/transport/run-marks.js';
 import type { Env } from '../../runtime/env.js';
+import { catchCorruption } from '../../storage/corruption.js';
 import type { Files } from '../../storage/files.js';
 import { BOOT_FILE } from './data-directory.js';
 import { readJson, writeJson } from './json-files.js';
@@ -61,11 +62,9 @@ export class RunHistory implements RunMarks {
   ) {}
 
   static async read(files: Files, env: Pick<Env, 'log'>): Promise<RunHistory> {
-    return new RunHistory(
-      files,
-      env,
-      (await readJson<StoredRuns>(files, RUNS_FILE)) ?? { runs: [], peers: {} },
-    );
+    // Without its history, the node takes the first mark from a peer for evidence of a rollback, which is safe.
+    const stored = await readJson<StoredRuns>(files, RUNS_FILE).catch((error) => void catchCorruption(error));
+    return new RunHistory(files, env, stored?.runs && stored.peers ? stored : { runs: [], peers: {} });
   }
 
   /**

@@ -78,7 +78,7 @@ export class SlotEvictor {
     if (this.isBusy || (this.usage.isMeasured && this.bytesToEvict <= 0)) return;
     this.isBusy = true;
     this.work()
-      .catch((error) => this.isCurrent && this.slot.fatal(error))
+      .catch((error) => this.isCurrent && this.slot.unreadable.onReadFailed(error))
       .finally(() => {
         this.isBusy = false;
       });

@@ -19,6 +19,7 @@ import {
   type ReplicaDescriptor,
 } from '../../slot/model/replica-descriptor.js';
 import type { Binlog } from '../../storage/binlog/binlog.js';
+import { catchCorruption, ignoreMissing } from '../../storage/corruption.js';
 import type { Files } from '../../storage/files.js';
 import { readJson, writeJson } from '../identity/json-files.js';
 import { desiredMemberIds } from '../topology/members.js';
@@ -33,6 +34,8 @@ export interface CorruptReplica {
 }
 
 export const CORRUPTION_FILE = 'damage.json';
+export const SALVAGE_ADVICE =
+  'Restore a backup, or run talus salvage on the data-dir to keep what is still readable';
 
 /** An entry of `CORRUPTION_FILE`. `why` is the stored name of the field that describes the corruption. */
 export interface CorruptionRecord {
@@ -46,19 +49,34 @@ export interface CorruptionRecord {
  */
 export class CorruptionLog {
   private records: readonly CorruptionRecord[] = [];
+  /** Set if the file itself is corrupt. It may have listed any replica, so all of them count as corrupt. */
+  private unreadableReason: string | undefined;
   private writing: Promise<void> = Promise.resolve();
 
   constructor(private readonly files: Files) {}
 
   async load(): Promise<void> {
-    this.records = (await readJson<readonly CorruptionRecord[]>(this.files, CORRUPTION_FILE)) ?? [];
+    const stored = await readJson<readonly CorruptionRecord[]>(this.files, CORRUPTION_FILE).catch(
+      catchCorruption,
+    );
+    if (stored instanceof Error) this.unreadableReason = `${CORRUPTION_FILE} is corrupt`;
+    else this.records = stored ?? [];
+  }
+
+  /** Makes the file list only quarantined replicas. A crash may have left the record of a destroyed one. */
+  async retain(quarantined: readonly CorruptReplica[]): Promise<void> {
+    const records = quarantined.filter(({ replicaId }) => this.get(replicaId) !== undefined);
+    if (this.unreadableReason === undefined && records.length === this.records.length) return;
+    this.unreadableReason = undefined;
+    await this.save(records.map(({ replicaId, reason }) => ({ replicaId, why: reason })));
   }
 
   get(replicaId: number): string | undefined {
-    return this.records.find((record) => record.replicaId === replicaId)?.why;
+    return this.records.find((record) => record.replicaId === replicaId)?.why ?? this.unreadableReason;
   }
 
   add(replicaId: number, reason: string): Promise<void> {
+    if (this.get(replicaId) !== undefined) return this.writing;
     return this.save([...this.records, { replicaId, why: reason }]);
   }
 
@@ -72,7 +90,7 @@ export class CorruptionLog {
     this.records = records;
     this.writing = this.writing.then(async () => {
       if (this.records.length > 0) return writeJson(this.files, CORRUPTION_FILE, this.records);
-      await this.files.remove(CORRUPTION_FILE);
+      await this.files.remove(CORRUPTION_FILE).catch(ignoreMissing);
       await this.files.syncDirectory('.');
     });
     return this.writing;
@@ -85,6 +103,7 @@ export interface CorruptReplicasDeps {
   readonly checkpointer: Checkpointer;
   /** Corruption that was detected at runtime, persisted for the next startup. */
   readonly corruptionLog?: CorruptionLog;
+  readonly engineRepair?: { deleteReplacedEngines(): Promise<void> } | undefined;
 }
 
 export class CorruptReplicas {
@@ -134,6 +153,17 @@ export class CorruptReplicas {
     await corruptionLog?.remove(replicaId);
     this.byGroup.delete(descriptor.groupId);
     await checkpointer.abandon(replicaId);
+    this.releaseReplacedEngines();
+  }
+
+  async afterRecovery(): Promise<void> {
+    await this.deps.corruptionLog?.retain([...this.all]);
+    this.releaseReplacedEngines();
+  }
+
+  /** A replaced engine may hold the last copy of any quarantined replica's data, but of no other. */
+  private releaseReplacedEngines(): void {
+    if (this.size === 0) void this.deps.engineRepair?.deleteReplacedEngines();
   }
 
   /**
@@ -170,7 +200,7 @@ export class CorruptReplicas {
     const { slot, tableId } = first.descriptor;
     throw new Error(
       `every slot on this node (${lost.length} in total) is corrupt and has no other replica; slot ${slot} of table ${tableId}: ${first.reason}. ` +
-        'Restore the corrupt files, or start the node with an empty data-dir and drop the tables',
+        SALVAGE_ADVICE,
     );
   }
 }

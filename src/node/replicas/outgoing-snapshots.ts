@@ -13,6 +13,7 @@
  * one snapshot after another. The limit on that log grows with the snapshot, because a larger transfer takes longer.
  */
 
+import { DataLoss } from '../../cluster/degraded.js';
 import { membersOf } from '../../raft/membership.js';
 import type { MemberId } from '../../raft/message.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
@@ -190,10 +191,8 @@ export class OutgoingSnapshots<R> {
       else this.onFailed(request, sender.reason);
     } catch (error) {
       this.inProgress.delete(transferId);
-      // Reading the engine failed. Corruption quarantines this replica, and any other error stops the
-      // process.
-      if (!isCorruption(error)) return this.deps.fatal(error);
-      this.deps.onCorrupt(request.slot, error.message);
+      // The view has already reported any corruption.
+      if (!isCorruption(error) && !(error instanceof DataLoss)) return this.deps.fatal(error);
       this.onFailed(request, error.message);
     }
     if (!this.closed) this.startNext();

@@ -33,6 +33,7 @@
 
 import type { MemberId } from '../../raft/message.js';
 import type { Env } from '../../runtime/env.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { RemovalProof } from '../routing/forwarder.js';
 import { allMembers } from '../topology/members.js';
@@ -54,6 +55,8 @@ export class RemovalProofs {
   constructor(private readonly env: Env) {}
 
   check(slot: NodeSlot, memberId: MemberId, memberTerm: number): RemovalProof {
+    // A leader never asks for a proof, so this follower's leader is gone.
+    if (slot.status.quiesced && slot.status.leader === memberId) slot.peerDown(nodeIdOf(memberId));
     if (!slot.isLeader) return { verdict: 'unknown', term: 0 };
     const { term, configuration } = slot.status;
     if (allMembers(configuration).includes(memberId)) return { verdict: 'member', term };

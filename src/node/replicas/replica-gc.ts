@@ -12,7 +12,7 @@
 
 import type { MemberId } from '../../raft/message.js';
 import type { Env, Timer } from '../../runtime/env.js';
-import type { ReplicaDescriptor } from '../../slot/model/replica-descriptor.js';
+import { type ReplicaDescriptor, toMemberId } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { Forwarder } from '../routing/forwarder.js';
 import type { LeaderCache } from '../routing/leader-cache.js';
@@ -22,7 +22,7 @@ import type { Replicas } from './replicas.js';
 export interface ReplicaGcDeps {
   readonly env: Env;
   readonly node: { readonly nodeId: number; members(groupId: number): readonly number[] };
-  readonly replicas: Pick<Replicas, 'all' | 'destroy' | 'corrupt' | 'destroyCorrupt'>;
+  readonly replicas: Pick<Replicas, 'all' | 'destroy' | 'corrupt' | 'destroyCorrupt' | 'closedMembers'>;
   /**
    * Returns a group's desired members, or undefined if the group is unknown or its members have never
    * differed from the initial voters.
@@ -70,12 +70,17 @@ export class ReplicaGc {
     const queries = [
       ...slots.map((slot) => () => this.requestProof(slot)),
       ...corrupt.map((replica) => () => this.requestProofForCorrupt(replica)),
+      ...replicas.closedMembers().map(
+        ({ groupId, incarnation }) =>
+          () =>
+            this.announceLoss(groupId, incarnation),
+      ),
     ];
     const from = (this.round * QUERIES_PER_ROUND_MAX) % Math.max(QUERIES_PER_ROUND_MAX, queries.length);
     for (const query of queries.slice(from, from + QUERIES_PER_ROUND_MAX)) query();
   }
 
-  private isUndesired({ groupId, memberId }: ReplicaDescriptor): boolean {
+  private isUndesired({ groupId, memberId }: Pick<ReplicaDescriptor, 'groupId' | 'memberId'>): boolean {
     return this.deps.desired(groupId)?.includes(memberId) === false;
   }
 
@@ -98,6 +103,18 @@ export class ReplicaGc {
     forwarder.requestRemovalProof(nodeId, groupId, memberId, 0, ({ verdict }) => {
       if (verdict === 'removed') void replicas.destroyCorrupt(replica);
     });
+  }
+
+  /**
+   * A quiesced group does not notice that its leader is quarantined while that leader's node is up, and nothing is
+   * rebuilt without a leader. A request for a proof tells the followers, so its verdict is of no interest.
+   */
+  private announceLoss(groupId: number, incarnation: number): void {
+    const { node, forwarder } = this.deps;
+    const memberId = toMemberId(node.nodeId, incarnation);
+    if (this.isUndesired({ groupId, memberId })) return;
+    for (const nodeId of node.members(groupId))
+      if (nodeId !== node.nodeId) forwarder.requestRemovalProof(nodeId, groupId, memberId, 0, () => {});
   }
 
   private updateLeader(groupId: number, nodeId: number, isLeader: boolean): void {

@@ -51,6 +51,7 @@ import { initializeSplitLog, SplitMergeApplier } from '../splits/split-merge-app
 import { type GroupLocation, TopologyView } from '../topology/topology-view.js';
 import { RecentlyActiveReplicas } from './active-replicas.js';
 import { type CorruptReplica, CorruptReplicas } from './corrupt-replicas.js';
+import { DegradedReplicas } from './degraded-replicas.js';
 import type { ReplicasDeps } from './deps.js';
 import { DiskPressure } from './disk-pressure.js';
 import { LostWriteStats } from './lost-write-stats.js';
@@ -84,6 +85,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   digests: { entryApplied(slot: NodeSlot, step: DigestCommand): void } | undefined;
   /** The quarantined replicas. Each stays on disk until its group has removed it. */
   readonly corrupt: CorruptReplicas;
+  readonly degraded: DegradedReplicas;
   private readonly byGroup = new Map<number, NodeSlot>();
   private readonly byReplica = new Map<number, NodeSlot>();
   /** The members that once existed on this node and must never be recreated. */
@@ -119,6 +121,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     this.lostWriteStats = new LostWriteStats(deps.env.log);
     this.unidentified = new UnidentifiedReplicas(deps.binlog, this.retired);
     this.corrupt = new CorruptReplicas(deps, this.retired);
+    this.degraded = new DegradedReplicas(deps, this);
     this.splitMergeApplier = new SplitMergeApplier(deps, this);
     this.pool = deps.pool;
     this.outcomes = new WriteOutcomes(this, deps.settings.retainedReplyBytes);
@@ -169,7 +172,8 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     const { replicaId } = recovered;
     const descriptor = recovered.descriptor.length === 0 ? undefined : decodeDescriptor(recovered.descriptor);
     if (recovered.tombstone !== undefined) {
-      if (descriptor !== undefined) this.retired.add(descriptor);
+      if (descriptor === undefined) return void this.unidentified.orphans.push(replicaId);
+      this.retired.add(descriptor);
       // The node may have crashed after writing the tombstone but before discarding the replica's rows.
       await this.deps.checkpointer.abandon(replicaId);
       return;
@@ -203,8 +207,8 @@ export class Replicas implements LocalSlots, ReplicaOwner {
       this.byGroup,
       this.lastReplicaId,
     );
-    for (const replicaId of this.unidentified.ids) await this.deps.checkpointer.abandon(replicaId);
     this.corrupt.requireRecoverable(view, nodeId, this.byGroup.size);
+    await this.corrupt.afterRecovery();
     this.splitMergeApplier.start();
   }
 
@@ -222,6 +226,8 @@ export class Replicas implements LocalSlots, ReplicaOwner {
         return this.lostWriteStats.onWritesLost(slot, event.count);
       case 'rolledBack':
         return this.lostWriteStats.onRolledBack(slot);
+      case 'unreadable':
+        return this.degraded.onReadFailed(slot, event.error);
       case 'failed':
         return isCorruption(event.error)
           ? this.quarantine(slot, event.error.message)
@@ -237,7 +243,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
    */
   quarantine(slot: NodeSlot, reason: string): void {
     const { replicaId, descriptor } = slot;
-    if (this.byReplica.get(replicaId) !== slot) return;
+    if (this.byReplica.get(replicaId) !== slot || slot.isClosed) return;
     this.deps.scheduler.remove(slot);
     this.deps.checkpointer.remove(slot);
     slot.close();
@@ -249,6 +255,11 @@ export class Replicas implements LocalSlots, ReplicaOwner {
 
   /** Returns the desired members on this node that are corrupt or no longer exist. */
   lostMembers(): readonly CorruptMember[] {
+    return this.closedMembers().concat(this.degraded.members);
+  }
+
+  /** Like `lostMembers`, without those that are still running. */
+  closedMembers(): readonly CorruptMember[] {
     return this.corrupt.lostMembers(this.view, this.nodeId);
   }
 
@@ -398,6 +409,9 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     for (const replica of [...this.corrupt.all])
       if (view.isObsolete(replica.descriptor) || view.isGroupGone(replica.descriptor.groupId))
         await this.corrupt.destroy(replica);
+    const { orphans } = this.unidentified;
+    if (orphans.length === 0 || this.closedMembers().length > 0) return;
+    for (const replicaId of orphans.splice(0)) await this.deps.checkpointer.abandon(replicaId);
   }
 
   /**

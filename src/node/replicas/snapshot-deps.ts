@@ -30,8 +30,6 @@ export interface SnapshotsDeps<R> {
    * checks.
    */
   readonly onInstalled: (slot: Slot<R>) => void;
-  /** Called when rows of the slot's state turn out to be corrupt. */
-  readonly onCorrupt: (slot: Slot<R>, reason: string) => void;
   readonly fatal: (reason: unknown) => void;
 }
 

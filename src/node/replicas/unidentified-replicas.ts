@@ -19,13 +19,19 @@ import {
   toMemberId,
 } from '../../slot/model/replica-descriptor.js';
 import type { Binlog, BinlogRecord } from '../../storage/binlog/binlog.js';
+import { maxOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
 import { desiredMemberIds } from '../topology/members.js';
 import type { GroupLocation, TopologyView } from '../topology/topology-view.js';
-import { findSoleReplicas } from './corrupt-replicas.js';
+import { findSoleReplicas, SALVAGE_ADVICE } from './corrupt-replicas.js';
 import type { RetiredMembers } from './retired-members.js';
 
 export class UnidentifiedReplicas {
+  /**
+   * The replicas that may have rows in the engine, but whose group is unknown. The rows are kept until the placement
+   * manager has replaced every lost member, which it does only for groups with a healthy quorum.
+   */
+  readonly orphans: number[] = [];
   private readonly reasons = new Map<number, string>();
   private suspectedLossReason: string | undefined;
 
@@ -40,6 +46,7 @@ export class UnidentifiedReplicas {
 
   add(replicaId: number, reason: string): void {
     this.reasons.set(replicaId, reason);
+    this.orphans.push(replicaId);
   }
 
   /** Records that replicas may have been lost without leaving any trace. */
@@ -65,7 +72,7 @@ export class UnidentifiedReplicas {
       );
     const presumed = [...this.findPresumedReplicas(view, nodeId, openReplicas)];
     requireNoSoleReplicas(presumed, view, nodeId, reason);
-    let replicaId = lastReplicaId;
+    let replicaId = maxOf([...this.ids], lastReplicaId);
     const records: BinlogRecord[] = [];
     for (const descriptor of presumed) {
       replicaId++;
@@ -115,8 +122,7 @@ function requireNoSoleReplicas(
   const first = presumed.find(({ groupId }) => soleGroupIds.has(groupId));
   if (first === undefined) return;
   throw new Error(
-    `the binlog is corrupt (${reason}), and this node has the only replica of slot ${first.slot} of table ${first.tableId}: ` +
-      'restore the corrupt file, or start the node with an empty data-dir and drop the table',
+    `the binlog is corrupt (${reason}), and this node has the only replica of slot ${first.slot} of table ${first.tableId}. ${SALVAGE_ADVICE}`,
   );
 }
 

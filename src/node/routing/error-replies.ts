@@ -46,6 +46,9 @@ const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'rejected' })['reason'
   readDeclined: error('TRYAGAIN an earlier read in the pipeline was delayed; the command was not executed'),
   watchConflict: error('TRYAGAIN a watched key was modified'),
   tableFull: error("OOM command not allowed when used memory > 'maxmemory'."),
+  corrupt: error(
+    'ERR the stored value is corrupt and has no other replica; restore a backup or run talus salvage',
+  ),
   diskFull: error('MISCONF the disk is nearly full; commands that may need more space are rejected'),
 };
 

@@ -75,6 +75,7 @@ const REASONS: readonly RejectionReason[] = [
   'moved',
   'tableFull',
   'readDeclined',
+  'corrupt',
 ];
 
 /** Represents a rejection in a receipt. No command that a slot executes replies with a push. */

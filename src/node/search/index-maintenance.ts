@@ -53,7 +53,7 @@ export class IndexMaintenance {
       if (this.hasWork(slot)) await maintain(this.adapt(slot));
     } catch (error) {
       const isTransient = error instanceof StateReplaced || error instanceof EngineReopened;
-      if (!isTransient && this.hasWork(slot)) slot.fatal(error);
+      if (!isTransient && this.hasWork(slot)) slot.unreadable.onReadFailed(error);
     }
     if (this.hasWork(slot)) await pause(this.env, RETRY_PAUSE_MS);
     this.running.delete(slot);

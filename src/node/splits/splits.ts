@@ -120,7 +120,9 @@ async function countMovingKeys(
     if (ownership.splitKeyCounter === keyCounter) keyCounter.open(engine, slot.state.stateId, undo);
     else undo.release();
   });
-  const isComplete = ownership.splitKeyCounter === keyCounter && (await keyCounter.run(() => pause(env, 0)));
+  const isComplete =
+    ownership.splitKeyCounter === keyCounter &&
+    (await keyCounter.run(() => pause(env, 0)).catch(slot.unreadable.onReadFailed));
   return isComplete ? keyCounter : undefined;
 }
 

@@ -12,11 +12,12 @@
 
 import type { Topology } from '../../cluster/topology.js';
 import { applyTopologyChange, diffTopology, type TopologyChange } from '../../cluster/topology-change.js';
+import { CorruptionError, catchCorruption } from '../../storage/corruption.js';
 import { isDiskFull } from '../../storage/disk-full.js';
 import type { Files } from '../../storage/files.js';
 import { invariant } from '../../util/assert.js';
 import { TOPOLOGY_CHANGES_DIRECTORY, TOPOLOGY_FILE } from '../identity/data-directory.js';
-import { encodeJson, readJson } from '../identity/json-files.js';
+import { encodeCheckedJson, readJson } from '../identity/json-files.js';
 
 /** A file uses at least one disk block. */
 const FILE_BYTES_MIN = 4096;
@@ -30,6 +31,11 @@ export async function readTopology(files: Files): Promise<Topology | undefined> 
   return (await readChain(files))?.topology;
 }
 
+/** Like `readTopology`, but treats a corrupt topology as missing. */
+export function readTopologyIfIntact(files: Files): Promise<Topology | undefined> {
+  return readTopology(files).catch((error) => void catchCorruption(error));
+}
+
 async function readChain(files: Files): Promise<{ topology: Topology; changes: number } | undefined> {
   let topology = await readJson<Topology>(files, TOPOLOGY_FILE);
   for (let changes = 0; topology !== undefined; changes++) {
@@ -37,7 +43,7 @@ async function readChain(files: Files): Promise<{ topology: Topology; changes: n
     const change: TopologyChange | undefined = await readJson(files, path);
     if (change === undefined) return { topology, changes };
     if (change.fromEpoch !== topology.epoch || !(change.epoch > topology.epoch))
-      throw new Error(
+      throw new CorruptionError(
         `${path} is corrupt (the topology change has an unexpected epoch): restore the file, or start the node with an empty data-dir`,
       );
     topology = applyTopologyChange(topology, change);
@@ -56,10 +62,15 @@ export class TopologyFile {
    */
   private changeBudgetBytes = 0;
 
+  /** Set if the stored topology is corrupt. The node then starts without one, and gets it from PM. */
+  corruption: Error | undefined;
+
   constructor(private readonly files: Files) {}
 
   async read(): Promise<Topology | undefined> {
-    const chain = await readChain(this.files);
+    const chain = await readChain(this.files).catch((error): undefined => {
+      this.corruption = catchCorruption(error);
+    });
     this.saved = chain?.topology;
     this.changes = chain?.changes ?? 0;
     return this.saved;
@@ -80,7 +91,7 @@ export class TopologyFile {
       epoch: topology.epoch,
       saved: saved.epoch,
     });
-    const bytes = encodeJson(diffTopology(saved, topology));
+    const bytes = encodeCheckedJson(diffTopology(saved, topology));
     if (bytes.length > changeBudgetBytes) return this.saveFull(topology);
     if (this.changes === 0) {
       await files.createDirectory(TOPOLOGY_CHANGES_DIRECTORY);
@@ -102,7 +113,7 @@ export class TopologyFile {
 
   private async saveFull(topology: Topology): Promise<void> {
     const { files } = this;
-    const bytes = encodeJson(topology);
+    const bytes = encodeCheckedJson(topology);
     await files.writeFileAtomic(TOPOLOGY_FILE, bytes);
     this.saved = topology;
     this.changes = 0;

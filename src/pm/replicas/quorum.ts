@@ -8,6 +8,7 @@
  * a last resort the desired members.
  */
 
+import { isDegraded } from '../../cluster/degraded.js';
 import { desiredMembers, hasMember } from '../../cluster/group-members.js';
 import type {
   CorruptMember,
@@ -121,7 +122,8 @@ export function allMembers(configuration: ReportedConfiguration): readonly Group
 }
 
 function hasUsableReplica({ groupId }: GroupInfo, nodeId: number, view: ReplicasView): boolean {
-  return view.isAlive(nodeId) && view.getCorruption(nodeId, groupId) === undefined;
+  const corruption = view.getCorruption(nodeId, groupId);
+  return view.isAlive(nodeId) && (corruption === undefined || isDegraded(corruption.why));
 }
 
 /**

@@ -7,10 +7,13 @@
  * catches up from the leader.
  *
  * A replica is rebuilt only if its Raft group works without it. The group must have a leader on another node,
- * and a majority of the other voters must be on live nodes that report no corruption of their own. The leader
+ * and a majority of the other voters must be on live nodes and must not be quarantined. A degraded
+ * replica still votes, but cannot send a snapshot, so the leader must be intact. The leader
  * checks this again before it changes the membership. Any other group is left untouched, because the corrupt
  * replica may be all that remains of its data.
  */
+
+import { isDegraded } from '../../cluster/degraded.js';
 import { desiredMembers, hasMember, INCARNATION_MAX } from '../../cluster/group-members.js';
 import { isLostCommits } from '../../cluster/lost-commits.js';
 import type { CorruptMember, GroupInfo, GroupMember } from '../../cluster/topology.js';
@@ -67,12 +70,13 @@ function canRebuildSafely(group: GroupInfo, member: GroupMember, view: Corruptio
   if (!hasMember(desiredMembers(group), member)) return false;
   if ((group.nextIncarnation ?? 1) >= INCARNATION_MAX) return false;
   const leader = view.leaderOf(group.groupId);
-  if (leader === undefined || leader.nodeId === member.nodeId) return false;
+  if (leader === undefined || view.getCorruption(leader.nodeId, group.groupId) !== undefined) return false;
   const voters = leader.report.configuration?.voters ?? [];
   const others = voters.filter((voter) => voter.nodeId !== member.nodeId);
-  const healthy = others.filter(
-    ({ nodeId }) => view.isAlive(nodeId) && view.getCorruption(nodeId, group.groupId) === undefined,
-  );
+  const healthy = others.filter(({ nodeId }) => {
+    const corruption = view.getCorruption(nodeId, group.groupId);
+    return view.isAlive(nodeId) && (corruption === undefined || isDegraded(corruption.why));
+  });
   return healthy.length * 2 > others.length;
 }
 

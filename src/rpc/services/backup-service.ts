@@ -10,6 +10,7 @@ import type {
   UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
+import { DataLoss } from '../../cluster/degraded.js';
 import type {
   ReadLogRequest,
   ReadLogResponse,
@@ -120,6 +121,7 @@ async function streamParts<Request, Part>(
     }
     call.end();
   } catch (error) {
+    if (error instanceof DataLoss) return endWithStatus(call, status.DATA_LOSS, error.message);
     const code = error instanceof NotReadable ? STATUS_BY_REASON[error.reason] : status.UNAVAILABLE;
     endWithStatus(call, code, (error as Error).message);
   }
@@ -175,6 +177,7 @@ export class RemoteSlotReader implements SlotReader {
           `the node at ${this.address} runs an earlier version that does not support backups; upgrade all nodes first`,
         );
       const message = grpcErrorMessage(error);
+      if (code === status.DATA_LOSS) throw new DataLoss(message);
       // Trying another node would fail in the same way.
       if (code === undefined || code === status.UNAUTHENTICATED) throw new Error(message);
       throw new NotReadable(code === STATUS_BY_REASON.gone ? 'gone' : 'elsewhere', message);

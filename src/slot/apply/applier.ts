@@ -44,6 +44,7 @@ export interface ApplierDeps<R> extends LoopControl {
      */
     readonly checkpointer: { readonly isUncommittedFull: boolean };
   };
+  readonly unreadable: { readonly maySkipWrites: boolean; onReadFailed(error: unknown): void };
   readonly serving: ApplyListener<R>;
   /** Returns true if no new entry may be started. */
   mustWaitToApply(): boolean;
@@ -278,12 +279,25 @@ export class Applier<R> {
     const needs = execution.resume(this.loader);
     if (needs === undefined) return true;
     this.deps.serving.onPartialApply();
-    if (needs.length === 0) {
+    const corruption = execution.corruptionOf(needs);
+    if (
+      needs.length === 0 ||
+      (corruption && this.deps.unreadable.maySkipWrites && execution.trySkipCommand())
+    ) {
       this.deps.wakeLast();
       return false;
     }
     this.loading = true;
-    void this.loader.load(needs, execution.progress, execution).then(() => {
+    if (corruption) {
+      this.deps.fatal(corruption);
+      return false;
+    }
+    void this.loader.load(needs, execution.progress, execution).then((failure) => {
+      // The entry may get by without the data, for example if only a read needed it.
+      if (failure) {
+        execution.onLoadFailed(needs, failure);
+        this.deps.unreadable.onReadFailed(failure);
+      }
       this.loading = false;
       this.deps.wake();
     });

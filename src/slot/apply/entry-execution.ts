@@ -39,7 +39,7 @@ import { bodyCount } from '../model/value-body.js';
 import type { ExpiryEntry } from '../state/expiry/expiry-window.js';
 import { hasExpired } from '../state/keyspace.js';
 import { expiresWithFields, expiryOf } from '../state/pool/cached-record.js';
-import type { Loader } from '../state/pool/loader.js';
+import { type Loader, signatureOfNeeds } from '../state/pool/loader.js';
 import { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type GenerationCounter, WriteTxn } from '../state/write-txn.js';
@@ -117,6 +117,8 @@ export class EntryExecution<R> {
   private readonly stallAnnouncer: StallAnnouncer;
   /** Number of arguments processed since the clock was last read. */
   private argumentsSinceClockCheck = 0;
+  /** The loads that have met corruption, by `signatureOfNeeds`. */
+  private failedLoads: Map<string, Error> | undefined;
 
   constructor(
     private readonly state: SlotState,
@@ -154,6 +156,34 @@ export class EntryExecution<R> {
       if (error instanceof PageFault) return error.needs;
       throw error;
     }
+  }
+
+  onLoadFailed(needs: readonly PageNeed[], corruption: Error): void {
+    this.failedLoads ??= new Map();
+    this.failedLoads.set(signatureOfNeeds(needs), corruption);
+  }
+
+  /** Returns the corruption that has already kept this data from being loaded, if any. */
+  corruptionOf(needs: readonly PageNeed[]): Error | undefined {
+    return this.failedLoads?.get(signatureOfNeeds(needs));
+  }
+
+  /**
+   * Skips the command that has just faulted on corrupt data. Returns false if that is unsafe. Its client must still be
+   * waiting, so that no acknowledged write is dropped. It must also concern only one key, so that a replay of the
+   * log on intact data differs in no other key.
+   */
+  trySkipCommand(): boolean {
+    const { stateMachine, pipelinedReplies } = this;
+    const body = this.entry.bodies[this.bodyIndex];
+    if (this.hooks === undefined || body?.kind !== 'pipelined' || pipelinedReplies === undefined)
+      return false;
+    const argv = body.commands[this.commandIndex]!;
+    const hasOneKey =
+      stateMachine.keys(argv).length === 1 && stateMachine.undeclaredKeys?.(argv) === undefined;
+    if (!hasOneKey || stateMachine.corruptReply === undefined) return false;
+    pipelinedReplies[this.commandIndex++] = stateMachine.corruptReply;
+    return true;
   }
 
   /**

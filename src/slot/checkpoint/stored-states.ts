@@ -12,9 +12,9 @@
  * refers to has already reached its index.
  */
 
-import { CorruptionError } from '../../storage/corruption.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { readAllRows } from '../../storage/engine/rows.js';
+import { CORRUPT_VALUE, getManyTolerantly } from '../../storage/values/background-reads.js';
 import { u32 } from '../../util/bytes.js';
 import { pushAll } from '../../util/lists.js';
 import { metaKey, nodeAreaRange, nodeKey, parseNodeKey } from '../model/key-encoding.js';
@@ -43,6 +43,8 @@ export interface StoredStates {
   readonly byReplica: ReadonlyMap<number, StoredState>;
   /** Complete states that no pointer refers to. They were either abandoned, or received but not installed. */
   readonly unreferenced: ReadonlyMap<number, StoredState>;
+  /** The replicas whose meta row is lost, each with a description for operators. */
+  readonly unreadable?: ReadonlyMap<number, string>;
   readonly lastStateId: number;
 }
 
@@ -61,18 +63,18 @@ export async function readStoredStates(engine: Engine): Promise<StoredStates> {
     pointers.map(([, stateId]) => stateId),
   );
   const byReplica = new Map<number, StoredState>();
+  const unreadable = new Map<number, string>();
   for (const [replicaId, stateId, isFromSplit] of pointers) {
     const stored = metas.get(stateId);
     if (stored === undefined)
-      throw new CorruptionError(
-        `the storage engine is corrupt: state ${stateId} of replica ${replicaId} has no meta row`,
-      );
-    byReplica.set(replicaId, isFromSplit ? { ...stored, isFromSplit } : stored);
+      unreadable.set(replicaId, `the storage engine is corrupt: state ${stateId} has no readable meta row`);
+    else byReplica.set(replicaId, isFromSplit ? { ...stored, isFromSplit } : stored);
   }
   const garbage = (await readNodeRows(engine, 'garbage')).map(([stateId]) => stateId);
   const counter = await engine.get(nodeKey('counter', 0));
   return {
     byReplica,
+    unreadable,
     unreferenced: await readMetas(engine, garbage),
     lastStateId: counter?.readUInt32BE() ?? 0,
   };
@@ -162,11 +164,12 @@ async function readNodeRows(
 
 /** Reads the meta rows of these states, omitting states that have none. */
 async function readMetas(engine: Engine, stateIds: readonly number[]): Promise<Map<number, StoredState>> {
-  const rows = await engine.getMany(stateIds.map(metaKey));
+  const rows = await getManyTolerantly(engine, stateIds.map(metaKey));
   const found = new Map<number, StoredState>();
   stateIds.forEach((stateId, i) => {
     const bytes = rows[i];
-    if (bytes !== undefined) found.set(stateId, { stateId, meta: decodeMeta(bytes) });
+    if (bytes !== undefined && bytes !== CORRUPT_VALUE)
+      found.set(stateId, { stateId, meta: decodeMeta(bytes) });
   });
   return found;
 }

@@ -38,7 +38,7 @@ import {
   type WriteOptions,
 } from '../../storage/engine/engine.js';
 import { ReadViews, type UndoSpace, type ViewableEngine } from '../../storage/engine/read-view.js';
-import { getNow, readAllRows } from '../../storage/engine/rows.js';
+import { getNow, rangesOverlap, readAllRows } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import { ByteReader, ByteWriter, toLatin1 } from '../../util/bytes.js';
 import {
@@ -124,6 +124,23 @@ export class RangeMappedEngine implements ViewableEngine {
     ];
   }
 
+  /** Returns true if some of a state's rows in `range` would be stored in the `physical` range. */
+  isStoredIn(range: EngineRange, physical: EngineRange): boolean {
+    const stateId = range.from.readUInt32BE();
+    const mappings = this.mappingsByState.get(stateId);
+    const parts =
+      mappings === undefined ? [range] : sourcesOf(stateId, mappings, range).flatMap(({ ranges }) => ranges);
+    return parts.some((part) => rangesOverlap(part, physical));
+  }
+
+  /** Returns true if the row with this physical key belongs to the state. */
+  ownsRow(stateId: number, physicalKey: Buffer): boolean {
+    const physicalId = physicalKey.readUInt32BE();
+    const mappings = this.mappingsByState.get(stateId);
+    if (!mappings?.some((mapping) => mapping.physicalId === physicalId)) return stateId === physicalId;
+    return this.physicalKeyOf(withStateId(physicalKey, stateId))?.equals(physicalKey) === true;
+  }
+
   get(key: Buffer): Promise<Buffer | undefined> {
     return this.engine.get(this.keyForRead(key));
   }
@@ -203,7 +220,7 @@ export class RangeMappedEngine implements ViewableEngine {
    * Returns the physical key to read. A read that started before a split may request rows that have since
    * moved; it then looks under the state's own id and finds nothing.
    */
-  private readonly keyForRead = (key: Buffer): Buffer => this.physicalKeyOf(key) ?? key;
+  readonly keyForRead = (key: Buffer): Buffer => this.physicalKeyOf(key) ?? key;
 
   private physicalKeyOf(key: Buffer): Buffer | undefined {
     const mappings = this.mappingsByState.get(key.readUInt32BE());

@@ -161,8 +161,15 @@ export class Reads<R> {
     execution: EntryExecution<R>,
     uncommitted: LogPosition | undefined,
   ): void {
-    for (const read of write.sessionOrder.pendingReadsBefore(write))
-      this.runAtLogPosition(read, execution, uncommitted);
+    for (const read of write.sessionOrder.pendingReadsBefore(write)) {
+      try {
+        this.runAtLogPosition(read, execution, uncommitted);
+      } catch (error) {
+        const corruption = error instanceof PageFault && execution.corruptionOf(error.needs);
+        if (!corruption) throw error;
+        this.requests.settleRead(read, { kind: 'rejected', reason: this.slot.unreadable.rejection });
+      }
+    }
   }
 
   private runAtLogPosition(
@@ -264,7 +271,8 @@ export class Reads<R> {
     if (read.progress === undefined)
       this.slot.shared.stats.keysFaulted += needs[0]?.kind === 'record' ? needs.length : 1;
     read.progress ??= new LoadProgress();
-    void this.slot.loader.loadThrottled(needs, read.progress, read).then(() => {
+    void this.slot.loader.loadThrottled(needs, read.progress, read).then((corruption) => {
+      if (corruption) this.rejectUnreadable(read, corruption);
       // The read completed while it was waiting for the load, so only this call can unpin the data that was
       // loaded for it.
       if (!read.isPending) return this.slot.loader.release(read);
@@ -292,7 +300,14 @@ export class Reads<R> {
     };
     runIndexTask(this.slot, task, nowMs)
       .then(onResult)
-      .catch((error) => this.slot.fatal(error));
+      .catch((error) => this.rejectUnreadable(read, error));
+  }
+
+  private rejectUnreadable(read: PendingRead<R>, error: unknown): void {
+    const { unreadable } = this.slot;
+    unreadable.onReadFailed(error);
+    if (read.isPending) this.requests.settleRead(read, { kind: 'rejected', reason: unreadable.rejection });
+    this.slot.wake();
   }
 
   /**

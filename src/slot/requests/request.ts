@@ -25,6 +25,8 @@ export type RejectionReason =
   | 'watchConflict'
   /** The request is a read that the leader will not log, or was sent behind one. The sender always retries it. */
   | 'readDeclined'
+  /** The only copy of the request's data cannot be read. */
+  | 'corrupt'
   /** The keys now belong to another slot. */
   | 'moved';
 

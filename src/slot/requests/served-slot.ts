@@ -15,6 +15,7 @@ import type { IndexedSlot } from '../state/index/index-reader.js';
 import type { Loader } from '../state/pool/loader.js';
 import type { PoolStats } from '../state/pool/pool-stats.js';
 import type { SlotState } from '../state/slot-state.js';
+import type { UnreadableData } from './unreadable-data.js';
 
 export interface RequestSettings {
   /** Raft rejects entries larger than `proposalBytesMax`. */
@@ -56,6 +57,7 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'disks' | 'isClosed'> {
   readonly raft: Raft;
   readonly clock: SlotClock;
   readonly state: SlotState;
+  readonly unreadable: UnreadableData;
   readonly loader: Loader;
   /** The position of the last applied entry. */
   readonly applier: LogPosition;

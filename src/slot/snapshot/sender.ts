@@ -15,8 +15,10 @@
  * changes, or the member is removed. `run` resolves in all of these cases.
  */
 
+import { DataLoss } from '../../cluster/degraded.js';
 import type { MemberId } from '../../raft/message.js';
 import type { Env, Timer } from '../../runtime/env.js';
+import { isCorruption } from '../../storage/corruption.js';
 import type { EngineIterator } from '../../storage/engine/engine.js';
 import { type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
 import { invariant } from '../../util/assert.js';
@@ -223,19 +225,35 @@ export class SnapshotSender {
 
 /**
  * Opens a read view of the slot's last checkpoint. Returns undefined if the slot has no checkpoint and cannot
- * write one now.
+ * write one now. If the view meets corruption, it has the replica repaired, or rejects with `DataLoss` if there is
+ * no other copy.
  */
 export async function openSnapshotView(
   engine: ViewableEngine,
   checkpointer: Checkpointer,
-  slot: { readonly stored: StoredState | undefined },
+  slot: {
+    readonly stored: StoredState | undefined;
+    readonly unreadable?: { readonly isOnlyCopy: boolean; onReadFailed(error: unknown): void };
+  },
 ): Promise<SnapshotView | undefined> {
   if (slot.stored === undefined) await checkpointer.runRound();
   const undo = await checkpointer.reserveUndoSpace();
   return checkpointer.exclusive(async () => {
     const { stored } = slot;
-    if (stored === undefined) undo.release();
-    return stored && { ...stored, rows: engine.openView(stateRange(stored.stateId), undo) };
+    if (stored === undefined) return void undo.release();
+    const rows = engine.openView(stateRange(stored.stateId), undo);
+    const onFailed = (error: unknown): never => {
+      if (!isCorruption(error)) throw error;
+      slot.unreadable?.onReadFailed(error);
+      if (!slot.unreadable?.isOnlyCopy) throw error;
+      throw new DataLoss(
+        `the only replica of the slot is corrupt (${error.message}); run talus salvage on its node`,
+      );
+    };
+    return {
+      ...stored,
+      rows: { next: (count) => rows.next(count).catch(onFailed), close: () => rows.close() },
+    };
   });
 }
 

@@ -51,6 +51,8 @@ export class BinlogIndex {
   readonly unverifiedSegments: number[] = [];
   /** True if frames were corrupt or missing when the log was opened. */
   isCorrupt = false;
+  /** The newest segment that is known to be corrupt, or 0. Purge deletes it as soon as it can. */
+  corruptSegment = 0;
 
   get sizeBytes(): number {
     let sum = 0;

@@ -11,6 +11,7 @@
  */
 
 import type { DiskState } from '../disk-space.js';
+import type { SyncMark } from './sync-mark.js';
 
 /** Identifies a replica on this node. IDs are never reused. */
 export type ReplicaId = number;
@@ -196,6 +197,15 @@ export interface BinlogOptions {
   readonly freeBytesMin: number;
   /** Called by `purge` for a replica whose unreleased entries keep the oldest segment from being deleted. */
   readonly onPinned: (replicaId: ReplicaId) => void;
+  /** Called once for each segment that turns out to be corrupt while the log is open. `purge` then deletes it. */
+  readonly onCorrupt?: (error: Error) => void;
+  /**
+   * Called by `purge` for a replica whose unreleased entries up to `index` cannot all be read. The corrupt segment
+   * stays until they are released.
+   */
+  readonly onUnreadable?: (replicaId: ReplicaId, index: number) => void;
+  /** Without it, corruption at the very end of the log is taken for a torn write. */
+  readonly syncMark?: SyncMark | undefined;
   /**
    * A log up to this size is scanned in full when it is opened. A larger log is mostly recovered from its
    * segment indexes (`segment-index.ts`). Defaults to 128 MiB.

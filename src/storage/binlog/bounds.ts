@@ -6,6 +6,8 @@
  * deleted. After a crash there may therefore be one extra segment at either end, but never one too few. A log
  * without this file was written by an earlier release, and is accepted as is.
  */
+
+import { ignoreBadSector } from '../corruption.js';
 import type { Files } from '../files.js';
 
 export const BOUNDS_FILE = 'binlog-bounds.json';
@@ -16,7 +18,7 @@ export interface SegmentBounds {
 }
 
 export async function readBounds(files: Files): Promise<SegmentBounds | undefined> {
-  const bytes = await files.readFile(BOUNDS_FILE);
+  const bytes = await files.readFile(BOUNDS_FILE).catch(ignoreBadSector);
   return bytes && parseBounds(bytes.toString());
 }
 

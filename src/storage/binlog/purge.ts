@@ -27,8 +27,12 @@
  * When disk space runs low, purge ignores the size limit and makes one pass over all existing segments. A
  * corrupt replica pins every segment, so that the evidence of the corruption remains until its tombstone is
  * written.
+ *
+ * A corrupt segment is due at once, together with all older ones. The metadata records are copied from memory,
+ * so deleting the segment repairs the log, at the cost of the entries that cannot be read.
  */
 
+import { catchCorruption, ignoreMissing } from '../corruption.js';
 import { isDiskFull } from '../disk-full.js';
 import { DISK_OK, type DiskState } from '../disk-space.js';
 import type { Files } from '../files.js';
@@ -98,6 +102,7 @@ export class BinlogPurger {
     const { segments, sizeBytes } = this.index;
     const oldest = segments[0];
     if (oldest === undefined || segments.length < 2) return undefined;
+    if (oldest.segment <= this.index.corruptSegment) return oldest;
     if (sizeBytes > this.options.binlogBytesMax || oldest.segment <= this.updateLowDiskTarget())
       return oldest;
     return this.options.purgesEarly?.() && this.findPins(oldest.segment).length === 0 ? oldest : undefined;
@@ -129,7 +134,7 @@ export class BinlogPurger {
     // Unlist the segment first, so that a concurrent scrub does not mistake the missing file for corruption.
     this.index.segments.shift();
     await dropSegmentIndex(this.files, this.index, victim.segment);
-    await this.files.remove(segmentPath(victim.segment));
+    await this.files.remove(segmentPath(victim.segment)).catch(ignoreMissing);
     await this.files.syncDirectory(BINLOG_DIRECTORY);
     return true;
   }
@@ -149,8 +154,9 @@ export class BinlogPurger {
   }
 
   private shouldCopyForward(victim: SegmentInfo, pins: readonly Pin[]): boolean {
-    if (victim.segment > this.reportedSegment || pins.some((pin) => pin.log.corruptionReason !== undefined))
-      return false;
+    if (pins.some((pin) => pin.log.corruptionReason !== undefined)) return false;
+    if (victim.segment <= this.index.corruptSegment) return true;
+    if (victim.segment > this.reportedSegment) return false;
     const liveBytes = pins.reduce((sum, pin) => sum + pin.bytes, 0);
     return liveBytes <= victim.bytes / 2 || this.liveBytes() <= this.index.sizeBytes / 2;
   }
@@ -178,7 +184,13 @@ export class BinlogPurger {
     const { replicaId } = log;
     for (const region of regions) {
       if (region.last <= log.releasedIndex) continue; // Released or deleted while earlier regions were being copied.
-      const entries = await this.reader.readRegion(replicaId, region, log.releasedIndex + 1);
+      const entries = await this.reader
+        .readRegion(replicaId, region, log.releasedIndex + 1)
+        .catch(catchCorruption);
+      if (entries instanceof Error) {
+        this.options.onUnreadable?.(replicaId, region.last);
+        continue;
+      }
       await this.deps.enqueue(() => {
         const live = entries.filter(({ index, term }) => {
           const currentRegion = log.regionOf(index);

@@ -12,17 +12,19 @@
  */
 
 import { plural } from '../../util/plural.js';
+import { CorruptionError, catchCorruption, toReadError } from '../corruption.js';
 import type { Files } from '../files.js';
-import type { BinlogEntry, ReplicaId } from './binlog.js';
+import type { BinlogEntry, BinlogOptions, ReplicaId } from './binlog.js';
 import type { BinlogIndex, FrameLocation, Region, ReplicaLog } from './binlog-index.js';
 import { decodeEntries } from './entry-codec.js';
 import { parseFrame, type ValidFrame } from './record.js';
+import { condemnSegment } from './scrub.js';
 import { segmentPath } from './segment.js';
-import { dropSegmentIndex } from './segment-index.js';
 
 export class BinlogReader {
   constructor(
     private readonly files: Files,
+    private readonly options: BinlogOptions,
     private readonly index: BinlogIndex,
     /** Resolves when the log has been written to the file up to this location. */
     private readonly waitUntilWritten: (location: FrameLocation) => Promise<void>,
@@ -47,30 +49,47 @@ export class BinlogReader {
   }
 
   /**
-   * Reads the entries of a region whose index is at least `from`. If a frame is corrupt, it deletes the
-   * segment's index file before it fails, so that the next recovery reads the segment itself and finds the
-   * corruption.
+   * Reads the entries of a region whose index is at least `from`. Rejects with a `CorruptionError` if one
+   * of them cannot be read.
    */
   async readRegion(replicaId: ReplicaId, requestedRegion: Region, from: number): Promise<BinlogEntry[]> {
     const region = { ...requestedRegion };
     await this.waitUntilWritten(region);
+    try {
+      return await this.readEntries(replicaId, region, from);
+    } catch (error) {
+      const corruption = catchCorruption(toReadError(segmentPath(region.segment), error));
+      await condemnSegment(this.files, this.options, this.index, region.segment, corruption);
+      throw corruption;
+    }
+  }
+
+  private async readEntries(replicaId: ReplicaId, region: Region, from: number): Promise<BinlogEntry[]> {
     const path = segmentPath(region.segment);
     const bytes = await this.files.read(path, region.offset, region.endOffset - region.offset);
     const entries: BinlogEntry[] = [];
+    let skipped: Error | undefined;
     for (let position = 0; position < bytes.length; ) {
       const frame = parseFrame(bytes, position, region.segment);
       if (frame.kind !== 'good') {
-        await dropSegmentIndex(this.files, this.index, region.segment);
-        throw new Error(`binlog: corrupt frame in ${path} at offset ${region.offset + position}`);
-      }
-      position = frame.endOffset;
-      if (frame.replicaId === replicaId)
+        const error = new CorruptionError(
+          `binlog: corrupt frame in ${path} at offset ${region.offset + position}`,
+        );
+        if (frame.kind === 'badHeader') throw error;
+        await condemnSegment(this.files, this.options, this.index, region.segment, error);
+        // The frame may be another replica's, or hold entries that are not needed.
+        skipped = error;
+      } else if (frame.replicaId === replicaId)
         collectFrameEntries(frame, region, Math.max(from, region.first), entries);
+      position = frame.endOffset;
     }
     const missing = region.last + 1 - Math.max(from, region.first) - entries.length;
     if (missing !== 0)
-      throw new Error(
-        `binlog: ${plural(missing, 'entry', 'entries')} could not be found in ${path} at offset ${region.offset}`,
+      throw (
+        skipped ??
+        new CorruptionError(
+          `binlog: ${plural(missing, 'entry', 'entries')} could not be found in ${path} at offset ${region.offset}`,
+        )
       );
     return entries;
   }

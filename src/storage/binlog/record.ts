@@ -196,7 +196,12 @@ export interface ValidFrame {
 export type ParsedFrame =
   | ValidFrame
   /** The header is valid, but the payload is corrupt or extends beyond the buffer. */
-  | { readonly kind: 'badPayload'; readonly endOffset: number; readonly replicaId: ReplicaId }
+  | {
+      readonly kind: 'badPayload';
+      readonly endOffset: number;
+      readonly replicaId: ReplicaId;
+      readonly recordKind: ValidFrame['recordKind'] | undefined;
+    }
   | { readonly kind: 'badHeader' };
 
 /**
@@ -214,7 +219,8 @@ export function parseFrame(bytes: Buffer, offset: number, segment: number, base 
   const recordKind = KINDS[code & ~(STARTS_BATCH | COPIED)];
   const isPayloadValid =
     end <= bytes.length && crc32c(bytes.subarray(at + 8, end), seed) === bytes.readUInt32BE(at + 4);
-  if (!isPayloadValid || recordKind === undefined) return { kind: 'badPayload', endOffset, replicaId };
+  if (!isPayloadValid || recordKind === undefined)
+    return { kind: 'badPayload', endOffset, replicaId, recordKind };
   return {
     kind: 'good',
     offset,

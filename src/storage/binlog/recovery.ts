@@ -15,7 +15,8 @@
  *   frame. Corruption is only ever reported from the frames themselves.
  * - Only the tail of the last segment is ever truncated, and the truncation is durable before anything is
  *   appended.
- * - Corruption anywhere else is reported per replica. If the lost frames cannot be attributed, every replica
+ * - Corruption anywhere else is reported per replica, unless the frame was obsolete (`lost-frames.ts`).
+ *   If the lost frames cannot be attributed, every replica
  *   is considered corrupt except those created after that point, and any replica IDs that the lost frames may
  *   have assigned are skipped. A corrupt replica must be rebuilt from its peers; the node must never start as
  *   if the replica had not existed.
@@ -27,9 +28,17 @@ import type { Binlog, BinlogEntry, BinlogOptions, RecoveredReplica, ReplicaId } 
 import { BinlogIndex, type ReplicaLog } from './binlog-index.js';
 import { readBounds } from './bounds.js';
 import { decodeEntries, decodeTermRuns } from './entry-codec.js';
+import { LostFrames } from './lost-frames.js';
 import { decodeMetadataRecord, type ValidFrame } from './record.js';
 import { scrubSegments } from './scrub.js';
-import { BINLOG_DIRECTORY, type Corruption, isUnused, type SegmentHeader, segmentPath } from './segment.js';
+import {
+  BINLOG_DIRECTORY,
+  type Corruption,
+  isUnused,
+  type SegmentHeader,
+  type SegmentVisitor,
+  segmentPath,
+} from './segment.js';
 import {
   applySegmentIndex,
   pruneSegmentIndexes,
@@ -37,6 +46,7 @@ import {
   type SegmentIndexes,
 } from './segment-index.js';
 import { parseSegmentNumbers, SegmentReader } from './segment-reader.js';
+import type { BinlogPosition, SyncMark } from './sync-mark.js';
 import { SegmentedBinlog } from './writer.js';
 
 /** Identifies a replica to the `getAppliedIndex` callback, which is never called for a deleted replica. */
@@ -61,8 +71,8 @@ export interface OpenedBinlog {
   readonly tornBytes: number;
   /**
    * Verifies the segments that were recovered from their indexes, calling `pause` every few megabytes, and
-   * resolves with their number. Rejects if a segment is corrupt. The caller then stops the process, and the
-   * next recovery determines what was lost.
+   * resolves with their number. Rejects with a `CorruptionError` if a segment is corrupt. The log stays usable,
+   * and `purge` deletes the segment.
    */
   scrub(pause: () => Promise<void>): Promise<number>;
 }
@@ -100,7 +110,33 @@ export async function openBinlog(
     corruption,
     replicasMayBeMissing,
     tornBytes: recovery.tornBytes,
-    scrub: (pause) => scrubSegments(files, index, pause),
+    scrub: (pause) => scrubSegments(files, options, index, pause),
+  };
+}
+
+/** What can be read of a binlog. Corrupt replicas keep their entries, which may have gaps. */
+export interface BinlogRemains {
+  readonly index: BinlogIndex;
+  readonly corruption: readonly string[];
+  entriesAfter(replicaId: ReplicaId, index: number): Promise<readonly BinlogEntry[]>;
+}
+
+/** Replays a binlog without opening it for appends. */
+export async function readBinlogRemains(
+  files: Files,
+  syncMark: SyncMark,
+  getAppliedIndex: (replica: ReplicaIdentity) => number,
+): Promise<BinlogRemains> {
+  const reader = new SegmentReader(files, () => Promise.resolve());
+  const replay = new Replay(files, reader, new Map(), await syncMark.read());
+  await replay.run(parseSegmentNumbers(await files.list(BINLOG_DIRECTORY)));
+  const { index } = replay;
+  for (const log of index.sortedReplicas()) validateReplicaLog(log, replay, getAppliedIndex);
+  return {
+    index,
+    corruption: replay.corruption.map(describeCorruption),
+    entriesAfter: async (replicaId, after) =>
+      (await readUnappliedEntries(reader, index, new Map([[replicaId, after]]))).get(replicaId) ?? [],
   };
 }
 
@@ -136,14 +172,16 @@ class Recovery {
 
   private async replay(segmentIndexes: SegmentIndexes): Promise<ReplayResult> {
     const reader = new SegmentReader(this.files, this.options.yieldToEventLoop ?? (() => Promise.resolve()));
-    const replay = new Replay(this.files, reader, segmentIndexes);
+    const replay = new Replay(this.files, reader, segmentIndexes, await this.options.syncMark?.read());
     await replay.run(this.segments);
     this.tornBytes += replay.tornBytes;
     const file = await replay.openLast();
     const { index } = replay;
     const applied = new Map<ReplicaId, number>();
-    for (const log of index.sortedReplicas())
-      applied.set(log.replicaId, validateReplicaLog(log, this.getAppliedIndex));
+    for (const log of index.sortedReplicas()) {
+      const appliedIndex = validateReplicaLog(log, replay, this.getAppliedIndex);
+      if (log.corruptionReason === undefined) applied.set(log.replicaId, appliedIndex);
+    }
     const entries = await readUnappliedEntries(reader, index, applied);
     const hasAllEntries = (log: ReplicaLog): boolean => {
       const { replicaId, compactedIndex, lastIndex } = log;
@@ -151,6 +189,8 @@ class Recovery {
       return log.corruptionReason === undefined && (entries.get(replicaId)?.length ?? 0) === lastIndex - from;
     };
     const isIntact = replay.corruption.length === 0 && index.sortedReplicas().every(hasAllEntries);
+    for (const log of index.sortedReplicas())
+      if (!hasAllEntries(log)) log.corruptionReason ??= 'some of its unapplied entries cannot be read';
     return { replay, entries, file, isIntact };
   }
 }
@@ -160,6 +200,9 @@ class Replay {
   readonly index = new BinlogIndex();
   readonly corruption: Corruption[] = [];
   tornBytes = 0;
+  readonly lostFrames = new LostFrames();
+  /** True if the last segment has lost frames at its end that may have been acknowledged. */
+  private isTailLost = false;
   /** The replicas created after the last corruption that could not be attributed to a replica. */
   private createdAfterCorruption = new Set<ReplicaId>();
 
@@ -167,6 +210,7 @@ class Replay {
     private readonly files: Files,
     private readonly reader: SegmentReader,
     private readonly segmentIndexes: SegmentIndexes,
+    private readonly synced: BinlogPosition | undefined,
   ) {}
 
   async run(segments: readonly number[]): Promise<void> {
@@ -174,10 +218,11 @@ class Replay {
     const first = segments[0] ?? bounds?.oldest ?? 1;
     let expected = Math.min(bounds?.oldest ?? first, first);
     this.index.oldestSegment = expected;
-    const newest = Math.max(bounds?.newest ?? 0, segments.at(-1) ?? 0);
+    const newestUsed = Math.max(bounds?.newest ?? 0, this.synced?.segment ?? 0);
+    const newest = Math.max(newestUsed, segments.at(-1) ?? 0);
     for (const [at, segment] of segments.entries()) {
       if (segment !== expected) this.recordCorruption({ segment: expected, offset: 0, replicaId: undefined });
-      const mayBeUnused = segment === newest && segment > (bounds?.newest ?? 0);
+      const mayBeUnused = segment === newest && segment > newestUsed;
       if (!mayBeUnused || !(await this.removeUnused(segment)))
         await this.replaySegment(segment, segment === newest, segments[at + 1]);
       expected = segment + 1;
@@ -185,7 +230,7 @@ class Replay {
     if (expected <= newest) this.recordCorruption({ segment: expected, offset: 0, replicaId: undefined });
     const last = this.index.segments.at(-1)?.segment ?? 0;
     // If a segment was created but never used, its number is reused.
-    this.index.newestSegment = Math.max(bounds?.newest ?? 0, last);
+    this.index.newestSegment = Math.max(newestUsed, last);
     this.applyUnattributedCorruption();
   }
 
@@ -196,7 +241,8 @@ class Replay {
    */
   async openLast(): Promise<AppendFile | undefined> {
     const last = this.index.segments[this.index.segments.length - 1];
-    if (last === undefined) return undefined;
+    // After a lost tail, the log continues in a new segment, whose header preserves the evidence.
+    if (last === undefined || this.isTailLost) return undefined;
     const file = await this.files.open(segmentPath(last.segment));
     if (file.lengthBytes > last.bytes) await file.truncate(last.bytes);
     await file.sync();
@@ -209,8 +255,7 @@ class Replay {
    */
   private async removeUnused(segment: number): Promise<boolean> {
     if ((await this.reader.readHeader(segment)) !== undefined) return false;
-    const bytes = await this.files.readFile(segmentPath(segment));
-    if (bytes !== undefined && !isUnused(bytes, segment)) return false;
+    if (!isUnused(await this.reader.readAll(segment), segment)) return false;
     await this.files.remove(segmentPath(segment));
     await this.files.syncDirectory(BINLOG_DIRECTORY);
     return true;
@@ -228,13 +273,20 @@ class Replay {
       return;
     }
     this.checkHeader(await this.reader.readHeader(segment));
-    const visitor = {
-      frame: (frame: ValidFrame) => this.applyFrame(frame, segment),
-      corruption: (corruption: Corruption) => this.recordCorruption(corruption),
+    const syncedBytes = isLast && this.synced?.segment === segment ? this.synced.offset : 0;
+    const visitor: SegmentVisitor = {
+      frame: (frame) => this.applyFrame(frame, segment),
+      corruption: (corruption, recordKind) => this.recordCorruption(corruption, recordKind),
+      syncedBytes,
     };
-    const scan = await this.reader.scan(segment, isLast, visitor, nextSegment);
-    this.tornBytes += scan.tornBytes;
-    this.index.segments.push({ segment, bytes: scan.endBytes });
+    const { endBytes, tornBytes } = await this.reader.scan(segment, isLast, visitor, nextSegment);
+    // What looks torn in a segment with bad sectors may have been anything.
+    const unreadableBytes = this.reader.unreadable?.segment === segment ? tornBytes : 0;
+    const bytes = Math.max(endBytes + unreadableBytes, syncedBytes);
+    this.isTailLost = bytes > endBytes;
+    if (this.isTailLost) this.recordCorruption({ segment, offset: endBytes, replicaId: undefined });
+    else this.tornBytes += tornBytes;
+    this.index.segments.push({ segment, bytes });
   }
 
   /**
@@ -254,11 +306,14 @@ class Replay {
     const location = { segment, offset, endOffset };
     try {
       if (frame.recordKind === 'entries') {
-        this.index.applyEntries(replicaId, decodeTermRuns(frame.payload), location, copied);
+        const runs = decodeTermRuns(frame.payload);
+        this.index.applyEntries(replicaId, runs, location, copied);
+        if (!copied) this.lostFrames.onAppended(replicaId, runs[0]!);
         return;
       }
       const record = decodeMetadataRecord({ ...frame, payload: Buffer.from(frame.payload) });
       this.index.applyMetadata(record, location);
+      if (record.kind === 'hardState') this.lostFrames.onHardState(replicaId);
       if (record.kind === 'birth' && !copied) this.createdAfterCorruption.add(replicaId);
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
@@ -266,11 +321,15 @@ class Replay {
     }
   }
 
-  private recordCorruption(corruption: Corruption): void {
+  private recordCorruption(corruption: Corruption, kind?: ValidFrame['recordKind']): void {
+    const { replicaId, segment } = corruption;
     this.corruption.push(corruption);
     this.index.isCorrupt = true;
-    if (corruption.replicaId === undefined) this.createdAfterCorruption = new Set();
-    else markCorrupt(this.index.getOrCreateLog(corruption.replicaId), corruption);
+    this.index.corruptSegment = Math.max(this.index.corruptSegment, segment);
+    const log = replicaId === undefined ? undefined : this.index.getOrCreateLog(replicaId);
+    if (log === undefined) this.createdAfterCorruption = new Set();
+    else if (kind === 'entries' || kind === 'hardState') this.lostFrames.add(log.replicaId, kind, corruption);
+    else markCorrupt(log, corruption);
   }
 
   /**
@@ -294,20 +353,26 @@ function markCorrupt(log: ReplicaLog, corruption: Corruption): void {
  * Checks a replica's log for corruption that no individual frame reveals, and returns the replica's applied
  * index.
  */
-function validateReplicaLog(log: ReplicaLog, getAppliedIndex: (replica: ReplicaIdentity) => number): number {
+function validateReplicaLog(
+  log: ReplicaLog,
+  replay: Replay,
+  getAppliedIndex: (replica: ReplicaIdentity) => number,
+): number {
   if (log.tombstone !== undefined) return 0;
   if (log.descriptor === undefined) {
     log.corruptionReason ??= 'its descriptor record is missing from the binlog';
     return 0;
   }
-  const missingIndex = log.firstMissingIndex();
-  if (missingIndex !== undefined) log.corruptionReason ??= `entry ${missingIndex} is missing`;
-  const { replicaId, compactedIndex, lastIndex } = log;
   const applied = getAppliedIndex({
-    replicaId,
+    replicaId: log.replicaId,
     descriptor: log.descriptor.value,
     snapshot: log.snapshot?.value,
   });
+  const lost = replay.lostFrames.resolve(log, applied, replay.index.segments[0]!.segment);
+  if (lost !== undefined) markCorrupt(log, lost);
+  const missingIndex = log.firstMissingIndex();
+  if (missingIndex !== undefined) log.corruptionReason ??= `entry ${missingIndex} is missing`;
+  const { compactedIndex, lastIndex } = log;
   if (applied < compactedIndex)
     log.corruptionReason ??= `the log starts after index ${compactedIndex}, but the applied index is only ${applied}`;
   if (applied > lastIndex)
@@ -355,7 +420,8 @@ export function describeCorruption(corruption: Corruption): string {
 }
 
 /**
- * Returns each replica's entries after its applied index, in order. Each relevant segment is read once for
+ * Returns the entries after the applied index for each replica in `applied`, in order.
+ * Each relevant segment is read once for
  * all replicas. The entries of corrupt frames are missing from the result.
  */
 async function readUnappliedEntries(
@@ -395,8 +461,8 @@ function hasUnappliedEntriesIn(
   segment: number,
   applied: ReadonlyMap<ReplicaId, number>,
 ): boolean {
-  if (log.tombstone !== undefined || log.corruptionReason !== undefined) return false;
-  const from = applied.get(log.replicaId) ?? 0;
+  const from = applied.get(log.replicaId);
+  if (from === undefined) return false;
   return log.regions.some((region) => region.segment === segment && region.last > from);
 }
 

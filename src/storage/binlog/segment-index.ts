@@ -14,6 +14,7 @@
  */
 import { crc32c } from '@node-rs/crc32';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { ignoreBadSector, ignoreMissing } from '../corruption.js';
 import { isDiskFull } from '../disk-full.js';
 import type { Files } from '../files.js';
 import type { BinlogOptions, ReplicaId } from './binlog.js';
@@ -129,7 +130,7 @@ export async function readSegmentIndexes(
   for (const name of names) {
     const segment = parseSegmentIndexName(name);
     if (segment === undefined || !existingNames.has(name.replace(/cat$/, 'seg'))) continue;
-    const segmentIndex = await readSegmentIndex(files, segment);
+    const segmentIndex = await readSegmentIndex(files, segment).catch(ignoreBadSector);
     if (segmentIndex === undefined) continue;
     found.set(segment, segmentIndex);
     bytes += segmentIndex.endBytes;
@@ -274,6 +275,6 @@ export async function pruneSegmentIndexes(
 }
 
 async function deleteSegmentIndexFile(files: Files, segment: number): Promise<void> {
-  await files.remove(segmentIndexPath(segment));
+  await files.remove(segmentIndexPath(segment)).catch(ignoreMissing);
   await files.syncDirectory(BINLOG_DIRECTORY);
 }

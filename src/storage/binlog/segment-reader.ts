@@ -8,6 +8,8 @@
  * remainder from that.
  */
 
+import { readAroundBadSectors } from '../bad-sectors.js';
+import { ignoreBadSector } from '../corruption.js';
 import type { Files } from '../files.js';
 import type { BinlogOptions } from './binlog.js';
 import { endOfFrames } from './record.js';
@@ -46,6 +48,8 @@ interface Chunk {
 export class SegmentReader {
   private readonly buffers = [Buffer.alloc(0), Buffer.alloc(0)];
   private bufferIndex = 0;
+  /** The latest segment in which a read has failed, and its readable contents. */
+  unreadable: { readonly segment: number; readonly bytes: Buffer } | undefined;
   private prefetched: Chunk | undefined;
 
   constructor(
@@ -84,13 +88,25 @@ export class SegmentReader {
     }
   }
 
+  async readAll(segment: number): Promise<Buffer> {
+    const reading = this.files.readFile(segmentPath(segment));
+    return (await reading.catch((error) => this.readAround(segment, error))) ?? Buffer.alloc(0);
+  }
+
+  private async readAround(segment: number, error: unknown): Promise<Buffer> {
+    ignoreBadSector(error);
+    if (this.unreadable?.segment !== segment)
+      this.unreadable = { segment, bytes: await readAroundBadSectors(this.files, segmentPath(segment)) };
+    return this.unreadable.bytes;
+  }
+
   private async scanRemainder(
     segment: number,
     isLast: boolean,
     visitor: SegmentVisitor,
     from: number,
   ): Promise<SegmentScan> {
-    const bytes = (await this.files.readFile(segmentPath(segment))) ?? Buffer.alloc(0);
+    const bytes = await this.readAll(segment);
     return scanSegment(bytes.subarray(from), segment, isLast, visitor, from);
   }
 
@@ -104,7 +120,9 @@ export class SegmentReader {
       await this.prefetched?.reading.catch(() => {});
       this.readAhead(segment, base);
     }
-    return this.prefetched!.reading;
+    return this.prefetched!.reading.catch(async (error) =>
+      (await this.readAround(segment, error)).subarray(base, base + CHUNK_BYTES),
+    );
   }
 
   private readAhead(segment: number, base: number): void {

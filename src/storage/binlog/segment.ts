@@ -93,7 +93,10 @@ export interface SegmentScan {
 /** Receives the valid frames and the corruption of a segment, in file order. */
 export interface SegmentVisitor {
   frame(frame: ValidFrame): void;
-  corruption(corruption: Corruption): void;
+  /** `recordKind` is set if the frame's header is intact. */
+  corruption(corruption: Corruption, recordKind?: ValidFrame['recordKind']): void;
+  /** The segment is known to have been synced up to this offset, so no earlier frame can be torn. */
+  readonly syncedBytes?: number;
 }
 
 /**
@@ -176,11 +179,12 @@ class SegmentScanner implements SegmentScan {
     const frame = parseFrame(bytes, position, segment, base);
     const skippable = frame.kind === 'badPayload' && frame.endOffset <= fileBytes;
     const searchFrom = skippable ? frame.endOffset : position + 1;
-    if (this.isLast && !this.hasLaterBatch(searchFrom)) {
+    if (this.isLast && position >= (visitor.syncedBytes ?? 0) && !this.hasLaterBatch(searchFrom)) {
       this.tornBytes = fileBytes - this.endBytes;
       return fileBytes;
     }
-    visitor.corruption({ segment, offset: position, replicaId: skippable ? frame.replicaId : undefined });
+    const header = skippable ? frame : undefined;
+    visitor.corruption({ segment, offset: position, replicaId: header?.replicaId }, header?.recordKind);
     if (!skippable) return findFrame(bytes, searchFrom, segment, base)?.offset ?? fileBytes;
     this.endBytes = frame.endOffset;
     return frame.endOffset;

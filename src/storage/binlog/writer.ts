@@ -113,14 +113,14 @@ export class SegmentedBinlog implements Binlog {
   ) {
     this.diskMonitor = new DiskSpaceMonitor(files, options.freeBytesMin);
     this.diskFullRetrier = new DiskFullRetrier(this.diskMonitor);
-    this.reader = new BinlogReader(files, index, (location) => this.waitUntilWritten(location));
+    this.reader = new BinlogReader(files, options, index, (location) => this.waitUntilWritten(location));
     this.bounds = new BoundsWriter(files, { oldest: index.oldestSegment, newest: index.newestSegment });
     this.purger = new BinlogPurger(files, this.bounds, options, index, this.reader, {
       enqueue: (records, bytes) => this.enqueue(records, bytes, 'now'),
       diskState: () => this.diskMonitor.diskState,
     });
     this.writtenSegment = this.current?.segment ?? 0;
-    this.writtenBytes = file?.lengthBytes ?? 0;
+    this.writtenBytes = file?.lengthBytes ?? this.current?.bytes ?? 0;
     void this.diskMonitor.sample();
   }
 
@@ -174,7 +174,10 @@ export class SegmentedBinlog implements Binlog {
   }
 
   purge(): Promise<void> {
-    return this.purger.run();
+    const { current } = this;
+    if (current === undefined || current.segment > this.index.corruptSegment) return this.purger.run();
+    this.rotatedSegment = current.segment;
+    return this.sync().then(() => (this.closed ? undefined : this.purger.run()));
   }
 
   async rotate(): Promise<void> {
@@ -199,6 +202,7 @@ export class SegmentedBinlog implements Binlog {
     if (this.file !== undefined && this.fatalError === undefined) await this.syncUnsynced(this.file);
     await this.file?.close();
     this.file = undefined;
+    await this.options.syncMark?.flush();
   }
 
   /**
@@ -311,7 +315,10 @@ export class SegmentedBinlog implements Binlog {
   }
 
   private async syncUnsynced(file: AppendFile): Promise<void> {
-    if (this.unsyncedBytes > 0) await file.sync();
+    if (this.unsyncedBytes > 0) {
+      await file.sync();
+      this.options.syncMark?.advance({ segment: this.writtenSegment, offset: this.writtenBytes });
+    }
     this.unsyncedBytes = 0;
     for (const pending of this.unsynced.splice(0)) pending.resolve();
   }

@@ -2,8 +2,8 @@
  * Opens a node's LevelDB directory after verifying its integrity, and quarantines a directory that is
  * corrupt.
  *
- * A quarantined directory is renamed to `engine.damaged-<n>` and kept for investigation. Only the most recent
- * one is kept.
+ * A quarantined directory is renamed to `engine.damaged-<n>`. It may hold the last copy of some data, so it
+ * is kept until the groups of all its replicas have shown that they work without them.
  */
 
 import { readdir, rename, rm } from 'node:fs/promises';
@@ -24,6 +24,7 @@ import { findSuspectKeys } from './level-repair.js';
  * takes a fraction of a second.
  */
 const CHECKED_AT_START_BYTES = 256 * 1024 * 1024;
+const QUARANTINE_INFIX = '.damaged-';
 
 /**
  * Verifies and opens the engine, and returns it with the table files that remain to be verified. Rejects with
@@ -58,17 +59,26 @@ export async function openEngineDirectory(
   }
 }
 
-/** Renames a corrupt engine directory, deletes any previously quarantined one, and returns the new path. */
+/** Renames a corrupt engine directory, and returns the new path. */
 export async function quarantineEngine(path: string): Promise<string> {
-  const directory = dirname(resolve(path));
-  const prefix = `${basename(path)}.damaged-`;
-  const older = (await readdir(directory)).filter((name) => name.startsWith(prefix));
-  const numbers = older.map((name) => Number(name.slice(prefix.length))).filter(Number.isSafeInteger);
-  const quarantinePath = join(directory, `${prefix}${maxOf(numbers, 0) + 1}`);
+  const quarantinePath = `${resolve(path)}${QUARANTINE_INFIX}${maxOf(await listQuarantined(path), 0) + 1}`;
   await rename(path, quarantinePath);
-  for (const name of older) await rm(join(directory, name), { recursive: true, force: true });
-  await syncDirectory(directory);
+  await syncDirectory(dirname(quarantinePath));
   return quarantinePath;
+}
+
+/** Deletes the quarantined predecessors of an engine directory, and returns their number. */
+export async function deleteQuarantinedEngines(path: string): Promise<number> {
+  const numbers = await listQuarantined(path);
+  for (const number of numbers)
+    await rm(`${path}${QUARANTINE_INFIX}${number}`, { recursive: true, force: true });
+  return numbers.length;
+}
+
+async function listQuarantined(path: string): Promise<number[]> {
+  const prefix = `${basename(path)}${QUARANTINE_INFIX}`;
+  const names = (await readdir(dirname(resolve(path)))).filter((name) => name.startsWith(prefix));
+  return names.map((name) => Number(name.slice(prefix.length))).filter(Number.isSafeInteger);
 }
 
 /**

@@ -18,7 +18,7 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { plural } from '../../util/plural.js';
-import { CorruptionError } from '../corruption.js';
+import { CorruptionError, ignoreMissing, toReadError } from '../corruption.js';
 import { checkTable, readBatchHeader, scanLevelLog } from './level-format.js';
 import { type Manifest, readManifest } from './level-manifest.js';
 
@@ -75,7 +75,9 @@ export async function listFileNames(path: string): Promise<readonly string[]> {
  * in the meantime.
  */
 export async function checkTableFile(file: string): Promise<void> {
-  const bytes = await readFile(file).catch(ignoreMissing);
+  const bytes = await readFile(file)
+    .catch(ignoreMissing)
+    .catch((error) => Promise.reject(toReadError(file, error)));
   if (bytes !== undefined) withFileContext(file, () => checkTable(bytes));
 }
 
@@ -97,7 +99,11 @@ async function checkTables(
   return inUse;
 }
 
-async function checkLogs(path: string, names: readonly string[], { logNumber }: Manifest): Promise<void> {
+export async function checkLogs(
+  path: string,
+  names: readonly string[],
+  { logNumber }: Manifest,
+): Promise<void> {
   const liveLogs = names.filter((name) => (parseLogNumber(name) ?? -1) >= logNumber);
   // Sort numerically, because file numbers can outgrow their six-digit padding.
   liveLogs.sort((a, b) => parseLogNumber(a)! - parseLogNumber(b)!);
@@ -106,7 +112,9 @@ async function checkLogs(path: string, names: readonly string[], { logNumber }: 
   let nextSequence: number | undefined;
   for (const name of liveLogs) {
     const file = join(path, name);
-    const { records, corruption } = scanLevelLog(await readFile(file));
+    const { records, corruption } = scanLevelLog(
+      await readFile(file).catch((error) => Promise.reject(toReadError(file, error))),
+    );
     if (corruption.length > 0)
       throw new CorruptionError(`${file} at offset ${corruption[0]}: a record is corrupt or missing`);
     for (const record of records) {
@@ -132,16 +140,11 @@ function isTableFile(name: string): boolean {
   return /^\d+\.(ldb|sst)$/.test(name);
 }
 
-function parseLogNumber(name: string): number | undefined {
+export function parseLogNumber(name: string): number | undefined {
   return /^\d+\.log$/.test(name) ? Number.parseInt(name, 10) : undefined;
 }
 
 /** Returns the size of a file, or undefined if it does not exist. */
 export async function fileSize(file: string): Promise<number | undefined> {
   return (await stat(file).catch(ignoreMissing))?.size;
-}
-
-function ignoreMissing(error: NodeJS.ErrnoException): undefined {
-  if (error.code !== 'ENOENT') throw error;
-  return undefined;
 }

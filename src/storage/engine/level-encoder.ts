@@ -6,10 +6,12 @@
  */
 import { ByteWriter, u32 } from '../../util/bytes.js';
 import {
+  type BlockHandle,
   FIRST,
   FOOTER_BYTES,
   FULL,
   HEADER_BYTES,
+  type IndexEntry,
   LAST,
   LOG_BLOCK_BYTES,
   MAGIC,
@@ -28,6 +30,8 @@ const FIRST_TABLE = 2;
  */
 const INTERNAL_KEY_SUFFIX = Buffer.from([1, 1, 0, 0, 0, 0, 0, 0]);
 const EMPTY_BUFFER = Buffer.alloc(0);
+
+type Row = readonly [key: Buffer, value: Buffer];
 
 /**
  * Yields the name and contents of each file of a database that has one table per key. `keys` must be sorted.
@@ -54,25 +58,37 @@ export function* encodeLevelDatabase(
 /** Encodes a table file with a single key and an empty value. */
 function encodeTable(internalKey: Buffer): Buffer {
   const out = new ByteWriter();
-  const data = addBlock(out, [internalKey, EMPTY_BUFFER]);
-  const metaIndex = addBlock(out);
-  const index = addBlock(out, [internalKey, data]);
+  const data = addBlock(out, [[internalKey, EMPTY_BUFFER]]);
+  return finishTable(out, [[internalKey, data]]);
+}
+
+/** Appends a new index to a table file, so that only the given data blocks remain in use. It has no Bloom filter. */
+export function reindexTable(table: Buffer, blocks: readonly IndexEntry[]): Buffer {
+  const rows = blocks.map(({ key, handle }): Row => [Buffer.from(key, 'latin1'), encodeHandle(handle)]);
+  return finishTable(new ByteWriter().raw(table), rows);
+}
+
+function encodeHandle({ offset, size }: BlockHandle): Buffer {
+  return new ByteWriter(8).varint(offset).varint(size).finish();
+}
+
+function finishTable(out: ByteWriter, indexRows: readonly Row[]): Buffer {
+  const metaIndex = addBlock(out, []);
+  const index = addBlock(out, indexRows);
   const footer = Buffer.alloc(FOOTER_BYTES);
   Buffer.concat([metaIndex, index]).copy(footer);
   MAGIC.copy(footer, FOOTER_BYTES - MAGIC.length);
   return out.raw(footer).finish();
 }
 
-/** Appends a block with at most one row, and returns its encoded block handle (offset and size). */
-function addBlock(out: ByteWriter, row?: readonly [key: Buffer, value: Buffer]): Buffer {
+/** Appends a block, and returns its encoded block handle (offset and size). */
+function addBlock(out: ByteWriter, rows: readonly Row[]): Buffer {
   const block = new ByteWriter();
-  if (row !== undefined) {
-    const [key, value] = row;
+  for (const [key, value] of rows)
     block.varint(0).varint(key.length).varint(value.length).raw(key).raw(value);
-  }
   // The restart array: a single restart point at offset 0, followed by the count.
   const content = block.raw(littleEndian(0)).raw(littleEndian(1)).finish();
-  const handle = new ByteWriter(8).varint(out.length).varint(content.length).finish();
+  const handle = encodeHandle({ offset: out.length, size: content.length });
   const checksummedBytes = Buffer.concat([content, Buffer.from([0])]);
   out.raw(checksummedBytes).raw(littleEndian(maskedCrc32c(checksummedBytes)));
   return handle;

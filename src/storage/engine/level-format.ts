@@ -131,7 +131,7 @@ export const FOOTER_BYTES = 48;
 const TRAILER_BYTES = 5;
 export const MAGIC = Buffer.from('57fb808b247547db', 'hex');
 
-interface BlockHandle {
+export interface BlockHandle {
   readonly offset: number;
   readonly size: number;
 }
@@ -141,12 +141,36 @@ interface BlockHandle {
  * covers the data blocks and their index, as well as the Bloom filter and the metaindex that points to it.
  */
 export function checkTable(bytes: Buffer): void {
+  for (const index of readFooter(bytes))
+    for (const { handle } of readIndex(verifyBlock(bytes, index))) verifyBlock(bytes, handle);
+}
+
+/** An entry of an index block. In a table's index, `key` is an upper bound of the internal keys in the block. */
+export interface IndexEntry {
+  readonly key: string;
+  readonly handle: BlockHandle;
+}
+
+/** Lists the data blocks of a table file. Throws `CorruptionError` if its footer or index is corrupt. */
+export function listDataBlocks(bytes: Buffer): (IndexEntry & { readonly isIntact: boolean })[] {
+  const [, index] = readFooter(bytes);
+  return readIndex(verifyBlock(bytes, index)).map((entry) => ({
+    ...entry,
+    isIntact: hasValidChecksum(bytes, entry.handle),
+  }));
+}
+
+function hasValidChecksum(bytes: Buffer, { offset, size }: BlockHandle): boolean {
+  const end = offset + size;
+  return maskedCrc32c(bytes.subarray(offset, end + 1)) === bytes.readUInt32LE(end + 1);
+}
+
+function readFooter(bytes: Buffer): readonly [metaIndex: BlockHandle, index: BlockHandle] {
   const footer = bytes.subarray(Math.max(0, bytes.length - FOOTER_BYTES));
   if (footer.length < FOOTER_BYTES || !footer.subarray(40).equals(MAGIC))
     throw new CorruptionError('table file has no valid footer');
   const input = new VarintReader(footer.subarray(0, 40));
-  for (const index of [readBlockHandle(input), readBlockHandle(input)])
-    for (const handle of readIndexHandles(verifyBlock(bytes, index))) verifyBlock(bytes, handle);
+  return [readBlockHandle(input), readBlockHandle(input)];
 }
 
 /**
@@ -157,28 +181,25 @@ function verifyBlock(bytes: Buffer, { offset, size }: BlockHandle): () => Buffer
   const end = offset + size;
   if (end + TRAILER_BYTES > bytes.length)
     throw new CorruptionError(`block at offset ${offset} extends beyond the end of the table file`);
-  if (maskedCrc32c(bytes.subarray(offset, end + 1)) !== bytes.readUInt32LE(end + 1))
+  if (!hasValidChecksum(bytes, { offset, size }))
     throw new CorruptionError(`checksum mismatch in the block at offset ${offset}`);
   const content = bytes.subarray(offset, end);
   return () => (bytes[end] === 1 ? decompressSnappy(content) : content);
 }
 
-/** Returns the block handles stored as values in an index block. */
-function readIndexHandles(index: () => Buffer): BlockHandle[] {
+function readIndex(index: () => Buffer): IndexEntry[] {
   const block = index();
   if (block.length < 4) throw new CorruptionError('index block is truncated');
   const input = new VarintReader(
     block.subarray(0, block.length - 4 - 4 * block.readUInt32LE(block.length - 4)),
   );
-  const handles: BlockHandle[] = [];
-  while (!input.atEnd) {
-    input.varint();
-    const keyBytes = input.varint();
-    input.varint();
-    input.skip(keyBytes);
-    handles.push(readBlockHandle(input));
+  const entries: IndexEntry[] = [];
+  for (let key = ''; !input.atEnd; ) {
+    const [sharedBytes, keyBytes] = [input.varint(), input.varint(), input.varint()];
+    key = key.slice(0, sharedBytes) + input.latin1(keyBytes);
+    entries.push({ key, handle: readBlockHandle(input) });
   }
-  return handles;
+  return entries;
 }
 
 function readBlockHandle(input: VarintReader): BlockHandle {
@@ -215,8 +236,7 @@ export class VarintReader {
   }
 
   /** Reads length-prefixed bytes as latin1 text, which does not keep the input buffer alive. */
-  latin1(): string {
-    const length = this.varint();
+  latin1(length = this.varint()): string {
     this.skip(length);
     return this.bytes.toString('latin1', this.position - length, this.position);
   }

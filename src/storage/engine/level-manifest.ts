@@ -10,7 +10,7 @@ import { open, readFile, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { ByteWriter } from '../../util/bytes.js';
 import { syncDirectory } from '../../util/sync-directory.js';
-import { CorruptionError } from '../corruption.js';
+import { CorruptionError, toReadError } from '../corruption.js';
 import { COMPARATOR, encodeLevelLog } from './level-encoder.js';
 import { LevelLogScanner, LOG_BLOCK_BYTES, VarintReader } from './level-format.js';
 
@@ -55,10 +55,10 @@ const TEMPORARY_FILE = 'MANIFEST.tmp';
 
 /** Returns the name of the MANIFEST that CURRENT points to. */
 export async function currentManifestName(path: string): Promise<string> {
-  const current = await readFile(join(path, 'CURRENT'), 'latin1');
+  const file = join(path, 'CURRENT');
+  const current = await readFile(file, 'latin1').catch((error) => Promise.reject(toReadError(file, error)));
   const name = /^(MANIFEST-\d+)\n$/.exec(current)?.[1];
-  if (name === undefined)
-    throw new CorruptionError(`${join(path, 'CURRENT')} does not contain a valid MANIFEST name`);
+  if (name === undefined) throw new CorruptionError(`${file} does not contain a valid MANIFEST name`);
   return name;
 }
 
@@ -68,9 +68,7 @@ export async function currentManifestName(path: string): Promise<string> {
  */
 export async function readManifest(path: string): Promise<Manifest> {
   const file = join(path, await currentManifestName(path));
-  const handle = await open(file).catch((error: NodeJS.ErrnoException) => {
-    throw error.code === 'ENOENT' ? new CorruptionError(`${file} is missing`) : error;
-  });
+  const handle = await open(file).catch((error) => Promise.reject(toReadError(file, error)));
   try {
     const { size: fileBytes } = await handle.stat();
     const numbers = { logNumber: 0, previousLogNumber: 0, nextFileNumber: 0, lastSequence: 0 };
@@ -91,6 +89,8 @@ export async function readManifest(path: string): Promise<Manifest> {
     }
     if (records === 0) throw new CorruptionError(`${file} contains no records`);
     return manifest;
+  } catch (error) {
+    throw toReadError(file, error);
   } finally {
     await handle.close();
   }

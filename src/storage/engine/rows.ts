@@ -29,6 +29,10 @@ export function keyAfter(key: Buffer): Buffer {
   return Buffer.concat([key, ZERO]);
 }
 
+export function rangesOverlap(a: EngineRange, b: EngineRange): boolean {
+  return Buffer.compare(a.from, b.to) < 0 && Buffer.compare(b.from, a.to) < 0;
+}
+
 /** Returns the part of the range that an iterator still has to read after it has returned `key`. */
 export function rangeAfter(range: EngineRange, key: Buffer): EngineRange {
   return range.isBackwards ? { ...range, to: Buffer.from(key) } : { ...range, from: keyAfter(key) };

@@ -34,7 +34,7 @@ export async function readStepTolerantly(
   return keys.map((key, at) => [key, values[at] ?? CORRUPT_VALUE]);
 }
 
-/** Corruption that LevelDB reports is not ignored, because the next startup detects it and replaces the engine. */
+/** Corruption that LevelDB reports is not ignored, because the next startup detects it and repairs the engine. */
 function ignoreCorruptRow(error: unknown): undefined {
   if (!(error instanceof CorruptionError)) throw error;
 }

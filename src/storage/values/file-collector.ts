@@ -7,10 +7,12 @@
  * file's row is deleted after all rewrites are durable, and the file last. A crash at any point leaves every
  * pointer valid, and the collection starts over.
  */
+
+import { catchCorruption } from '../corruption.js';
 import type { Engine, EngineWrite } from '../engine/engine.js';
 import { CORRUPT_VALUE, getManyTolerantly } from './background-reads.js';
 import type { Block } from './block.js';
-import { fileKey, parsePointer, pointsInto, type ValueFile } from './tree-rows.js';
+import { parsePointer, pointsInto, type ValueFile } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
 import type { ValueWriter } from './value-writer.js';
 
@@ -44,7 +46,10 @@ export class FileCollector {
     // The values of a rejected batch look dead, but may yet become live.
     if (!(await writer.isSettled())) return false;
     if (this.offset >= file.lengthBytes) return this.deleteFile();
-    const { blocks, end } = await files.readBlocks(file, this.offset, bytes);
+    const read = await files.readBlocks(file, this.offset, bytes).catch(catchCorruption);
+    // The file is now marked as corrupt, so the evacuation takes over.
+    if (read instanceof Error) return true;
+    const { blocks, end } = read;
     const { version } = writer;
     // A dead value never becomes live again, so most of the lookups need not block writers.
     const live = await this.filterLive(
@@ -76,13 +81,8 @@ export class FileCollector {
   }
 
   private async deleteFile(): Promise<boolean> {
-    const { files, writer, file } = this;
-    // The file is removed under the lock as well, so that the survey cannot write its row again.
-    return writer.exclusive(async () => {
-      this.isDone = await writer.tryWrite([{ kind: 'delete', key: fileKey(file.number) }]);
-      if (this.isDone) await files.remove(file);
-      return this.isDone;
-    });
+    this.isDone = await this.writer.tryDeleteFile(this.file);
+    return this.isDone;
   }
 }
 

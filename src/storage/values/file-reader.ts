@@ -5,6 +5,7 @@
  * here in order.
  */
 import { Queue } from '../../util/queue.js';
+import { toReadError } from '../corruption.js';
 import type { Files, ReadFile } from '../files.js';
 import { valueFilePath } from './block.js';
 
@@ -41,6 +42,8 @@ export class ValueFileReader {
     try {
       file.handle ??= await file.opening;
       return await file.handle.read(offset, length);
+    } catch (error) {
+      throw toReadError(valueFilePath(number), error);
     } finally {
       const next = this.waiting.shift();
       if (next === undefined) this.inFlight--;

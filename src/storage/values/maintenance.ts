@@ -6,6 +6,8 @@
  * 3. Migration moves large values out of the tree, where earlier releases stored them.
  * 4. The scrub verifies, once, the files that were written before the process started.
  */
+
+import { catchCorruption } from '../corruption.js';
 import type { Engine, EngineWrite, ReclaimScope } from '../engine/engine.js';
 import { keyAfter } from '../engine/rows.js';
 import { readStepTolerantly } from './background-reads.js';
@@ -154,16 +156,20 @@ export class ValueLogMaintenance {
     if (next === undefined || this.scrubStepsLeft === 0) return false;
     this.scrubStepsLeft--;
     const { file } = next;
-    if (this.files.byNumber.has(file.number) && next.offset < file.lengthBytes)
-      next.offset = (await this.files.readBlocks(file, next.offset, this.deps.settings.stepBytes)).end;
-    else this.unverified.shift();
-    if (this.unverified.length === 0)
+    if (this.files.isIntact(file) && next.offset < file.lengthBytes) {
+      const read = await this.files
+        .readBlocks(file, next.offset, this.deps.settings.stepBytes)
+        .catch(catchCorruption);
+      if (!(read instanceof Error)) next.offset = read.end;
+    } else this.unverified.shift();
+    if (this.unverified.length === 0 && this.files.corrupt.size === 0)
       this.deps.env.log.info('value log scrub finished; all files are intact');
     return true;
   }
 
   private async collectStep(isDiskLow: boolean): Promise<boolean> {
     const { tree, files, writer } = this;
+    if (this.collector !== undefined && !files.isIntact(this.collector.file)) this.collector = undefined;
     if (this.collector === undefined) {
       const file = this.chooseFile(isDiskLow);
       if (file === undefined) {
@@ -197,7 +203,7 @@ export class ValueLogMaintenance {
     let worst: ValueFile | undefined;
     for (const file of files.byNumber.values()) {
       if (file.garbageBytes === 0 || file.number > (compaction?.lastFile ?? file.number)) continue;
-      if (this.blocked.has(file)) continue;
+      if (this.blocked.has(file) || files.corrupt.has(file)) continue;
       if (worst === undefined || garbageShareOf(file) > garbageShareOf(worst)) worst = file;
     }
     if (worst === undefined || compaction !== undefined) return worst;

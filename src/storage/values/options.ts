@@ -36,7 +36,16 @@ export interface RowLayout {
   isHeadEnough?(head: Buffer): boolean;
 }
 
+/** Learns which rows the corruption in the log affects. */
+export interface CorruptionListener {
+  /** The row's value cannot be read. May be called repeatedly for the same row. */
+  onUnreadableRow(key: Buffer, error: Error): void;
+  /** No corrupt file is left, so every row that was reported has since been replaced or deleted. */
+  onRepaired(): void;
+}
+
 export interface ValueLogDeps {
+  readonly listener?: CorruptionListener | undefined;
   readonly env: Pick<Env, 'defer' | 'log'>;
   readonly files: Files;
   readonly settings: ValueLogSettings;

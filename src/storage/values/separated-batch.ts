@@ -60,6 +60,8 @@ export class SeparatedBatch implements EngineBatch {
     const isLarge = value.length >= this.settings.valueBytesMin;
     this.hasLargeValues ||= isLarge;
     if (this.tail === undefined || !isLarge) return this.pack(key, 0, escapeValue(value));
+    // A value that fills a block shares it with no other, so that neither pays for reading or losing the other.
+    if (value.length >= this.settings.blockBytes && this.pending.length > 0) this.closeBlock();
     const head = value.subarray(0, this.layout.headBytes(key, value));
     this.pack(key, POINTER_BYTES, head);
     const { current: slab, used } = this.rows;

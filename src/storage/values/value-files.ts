@@ -5,7 +5,16 @@
  * The tree is the authority on which files exist and how long they are. A file without a row, and the bytes
  * beyond a file's recorded length, were left by a crash, and nothing refers to them.
  */
-import { CorruptionError, isCorruption } from '../corruption.js';
+
+import type { Log } from '../../runtime/env.js';
+import {
+  CorruptionError,
+  catchCorruption,
+  ignoreBadSector,
+  ignoreMissing,
+  isCorruption,
+  toReadError,
+} from '../corruption.js';
 import { isDiskFull } from '../disk-full.js';
 import type { AppendFile, Files } from '../files.js';
 import {
@@ -21,10 +30,7 @@ import {
 import { ValueFileReader } from './file-reader.js';
 import type { ValueFile } from './tree-rows.js';
 
-/**
- * Names the file in which a read found corruption. The next startup verifies that file, so that the engine is
- * replaced instead of failing again at the same read.
- */
+/** Lists the corrupt files, so that their evacuation resumes after a restart without waiting for the scrub. */
 const SUSPECT_PATH = `${VALUES_DIRECTORY}/SUSPECT`;
 const VERIFY_STEP_BYTES = 1024 * 1024;
 
@@ -38,33 +44,37 @@ export class ValueFiles {
   removals = 0;
   private appender: AppendFile | undefined;
   private readonly reader: ValueFileReader;
-  private suspectWritten: Promise<void> | undefined;
+  /** The files in which a read has failed. They receive no more blocks (`storage/values/evacuation.ts`). */
+  readonly corrupt = new Set<ValueFile>();
+  private suspectsWritten: Promise<void> = Promise.resolve();
 
-  constructor(private readonly files: Files) {
+  constructor(
+    private readonly files: Files,
+    private readonly log: Log,
+  ) {
     this.reader = new ValueFileReader(files);
   }
 
-  /**
-   * Adopts the files that the tree lists, in ascending order, and deletes all others. Rejects with a
-   * `CorruptionError` if a listed file is missing or too short, or if the suspect file is corrupt.
-   */
+  /** Adopts the files that the tree lists, in ascending order, and deletes all others. */
   async recover(listed: readonly ValueFile[]): Promise<void> {
     for (const file of listed) this.add(file);
     const names = await this.files.list(VALUES_DIRECTORY);
     const present = new Set(names.flatMap((name) => parseValueFileName(name) ?? []));
+    const last = listed.at(-1);
+    this.active = last;
+    const tail = last && (await this.read(last.number, last.lengthBytes - 1, 1).catch(catchCorruption));
+    if (names.length > 0) await this.readSuspects();
+    if (tail instanceof Error) await this.markSuspect(last!.number, tail);
     for (const { number } of listed)
-      if (!present.has(number)) throw new CorruptionError(`${valueFilePath(number)} is missing`);
-    this.active = listed.at(-1);
-    if (this.active !== undefined) await this.read(this.active.number, this.active.lengthBytes - 1, 1);
-    if (names.length === 0) return;
-    await this.verifySuspect();
+      if (!present.has(number))
+        await this.markSuspect(number, new CorruptionError(`${valueFilePath(number)} is missing`));
     for (const number of present)
       if (!this.byNumber.has(number)) await this.files.remove(valueFilePath(number));
   }
 
   /**
    * Appends the chunks durably to the active file, or to a new file with the given number if there is none.
-   * Returns that file, or undefined if the disk is full.
+   * Returns that file, or undefined if the disk is full or the active file is gone.
    */
   async append(number: number, chunks: readonly Buffer[]): Promise<ValueFile | undefined> {
     const file = this.active ?? { number, lengthBytes: 0, garbageBytes: 0 };
@@ -73,6 +83,7 @@ export class ValueFiles {
       if (this.appender.lengthBytes !== file.lengthBytes) await this.appender.truncate(file.lengthBytes);
       await this.appender.append(chunks, { syncLater: chunks.length > 1 });
     } catch (error) {
+      if (isCorruption(error)) return void (await this.markSuspect(file.number, error));
       if (!isDiskFull(error)) throw error;
       await this.appender?.truncate(file.lengthBytes);
       return undefined;
@@ -93,6 +104,11 @@ export class ValueFiles {
     await appender?.close();
   }
 
+  /** Returns true if the file is part of the log, and is not known to be corrupt. */
+  isIntact(file: ValueFile): boolean {
+    return this.byNumber.has(file.number) && !this.corrupt.has(file);
+  }
+
   addGarbage(file: ValueFile, bytes: number): void {
     const added = Math.min(bytes, file.lengthBytes - file.garbageBytes);
     file.garbageBytes += added;
@@ -107,7 +123,8 @@ export class ValueFiles {
     this.garbageBytes -= file.garbageBytes;
     await this.reader.release(file.number);
     // The directory need not be synced, because `recover` deletes the file if it reappears.
-    await this.files.remove(valueFilePath(file.number));
+    await this.files.remove(valueFilePath(file.number)).catch(ignoreMissing);
+    if (this.corrupt.delete(file)) await this.writeSuspects();
   }
 
   async readBlock(location: BlockLocation, blockBytes: number): Promise<Block> {
@@ -151,13 +168,14 @@ export class ValueFiles {
     }
   }
 
-  /** Verifies the checksums of all blocks in a file. */
+  /** Verifies the checksums of all blocks in a file. Like any read, it marks the file and rejects if it is corrupt. */
   async verify(file: ValueFile): Promise<void> {
     for (let at = 0; at < file.lengthBytes; ) at = (await this.readBlocks(file, at, VERIFY_STEP_BYTES)).end;
   }
 
   async close(): Promise<void> {
     await this.seal();
+    await this.suspectsWritten;
     await this.reader.close();
   }
 
@@ -174,7 +192,8 @@ export class ValueFiles {
   }
 
   private openActive(): Promise<AppendFile> {
-    return this.files.open(valueFilePath(this.active!.number));
+    const path = valueFilePath(this.active!.number);
+    return this.files.open(path).catch((error) => Promise.reject(toReadError(path, error)));
   }
 
   private async create(number: number): Promise<AppendFile> {
@@ -186,19 +205,32 @@ export class ValueFiles {
   }
 
   /** Returns `error`, after recording the file if the error is corruption. */
-  private async markSuspect(file: number, error: unknown): Promise<unknown> {
-    if (!isCorruption(error)) return error;
-    // If the marker cannot be written, the corruption is detected again after the restart.
-    this.suspectWritten ??= this.files.writeFileAtomic(SUSPECT_PATH, Buffer.from(`${file}`)).catch(() => {});
-    await this.suspectWritten;
+  private async markSuspect(number: number, error: unknown): Promise<unknown> {
+    const file = this.byNumber.get(number);
+    if (!isCorruption(error) || file === undefined || this.corrupt.has(file)) return error;
+    this.corrupt.add(file);
+    this.log.error('a value log file is corrupt', { damage: error.message });
+    await this.writeSuspects();
     return error;
   }
 
-  private async verifySuspect(): Promise<void> {
-    const marker = await this.files.readFile(SUSPECT_PATH);
-    if (marker === undefined) return;
-    const file = this.byNumber.get(Number(marker.toString()));
-    if (file !== undefined) await this.verify(file);
-    await this.files.remove(SUSPECT_PATH);
+  /** Never rejects. If the list cannot be written, the corruption is detected again after a restart. */
+  private writeSuspects(): Promise<void> {
+    const write = (): Promise<void> => {
+      const list = [...this.corrupt].map(({ number }) => number).join();
+      return list === ''
+        ? this.files.remove(SUSPECT_PATH)
+        : this.files.writeFileAtomic(SUSPECT_PATH, Buffer.from(list));
+    };
+    this.suspectsWritten = this.suspectsWritten.then(write).catch(() => {});
+    return this.suspectsWritten;
+  }
+
+  private async readSuspects(): Promise<void> {
+    const list = await this.files.readFile(SUSPECT_PATH).catch(ignoreBadSector);
+    for (const number of list?.toString().split(',') ?? []) {
+      const file = this.byNumber.get(Number(number));
+      if (file !== undefined) this.corrupt.add(file);
+    }
   }
 }

@@ -4,6 +4,8 @@
  * rewrite pointers instead of values, and the tree stays small enough for the page cache. Callers see the rows
  * as they wrote them. See docs/internals/value-log.md.
  */
+
+import { catchCorruption } from '../corruption.js';
 import {
   EMPTY_ENGINE_STATS,
   type Engine,
@@ -17,6 +19,7 @@ import {
   type WriteOptions,
 } from '../engine/engine.js';
 import { readAllRows } from '../engine/rows.js';
+import { Evacuation } from './evacuation.js';
 import { GarbageSurvey } from './garbage-survey.js';
 import { ValueLogMaintenance } from './maintenance.js';
 import type { ValueLogDeps } from './options.js';
@@ -38,17 +41,17 @@ import { ValueWriter } from './value-writer.js';
 /** A log up to this size is verified before the engine opens. A larger one is verified in the background. */
 const VERIFIED_AT_START_BYTES = 128 * 1024 * 1024;
 
-/** Recovers the value log of `tree`. Rejects with a `CorruptionError` that names a missing or corrupt file. */
+/** Recovers the value log of `tree`. A missing or corrupt file affects only the rows that point into it. */
 export async function openValueLogEngine(tree: Engine, deps: ValueLogDeps): Promise<Engine> {
   const stored = await tree.get(PROGRESS_KEY);
   const progress = stored === undefined ? await initialProgress(tree) : parseProgress(stored);
   const listed = (await readAllRows(tree, FILE_ROWS)).map(([key, value]) => parseFileRow(key, value));
-  const files = new ValueFiles(deps.files);
+  const files = new ValueFiles(deps.files, deps.env.log);
   try {
     await files.recover(listed);
     if (files.totalBytes > VERIFIED_AT_START_BYTES)
       return new ValueLogEngine(deps, tree, files, progress, listed);
-    for (const file of listed) await files.verify(file);
+    for (const file of listed) await files.verify(file).catch(catchCorruption);
     return new ValueLogEngine(deps, tree, files, progress, []);
   } catch (error) {
     await files.close();
@@ -65,6 +68,7 @@ async function initialProgress(tree: Engine): Promise<Progress> {
 class ValueLogEngine implements Engine {
   private readonly reader: ValueReader;
   private readonly writer: ValueWriter;
+  private readonly evacuation: Evacuation;
   private readonly survey: GarbageSurvey;
   private readonly maintenance: ValueLogMaintenance;
 
@@ -77,6 +81,7 @@ class ValueLogEngine implements Engine {
   ) {
     this.reader = new ValueReader(deps, tree, files);
     this.writer = new ValueWriter(deps, tree, files, progress);
+    this.evacuation = new Evacuation(deps, tree, files, this.reader, this.writer);
     this.survey = new GarbageSurvey(deps.settings, tree, files, this.writer);
     this.maintenance = new ValueLogMaintenance(deps, tree, files, this.writer, this.survey, unverified);
   }
@@ -108,8 +113,9 @@ class ValueLogEngine implements Engine {
   /** Calls must not overlap. */
   async reclaimSpace(scope: ReclaimScope): Promise<boolean> {
     const { maintenance } = this;
+    const isEvacuating = this.files.corrupt.size > 0 && (await this.evacuation.step(scope));
     // The log goes first, because it holds most of the space and its garbage collection writes to the tree.
-    const hasLogWork = await maintenance.reclaimStep(scope);
+    const hasLogWork = (await maintenance.reclaimStep(scope)) || isEvacuating;
     if (hasLogWork && scope === 'scheduled') return true;
     const hasTreeWork = (await this.tree.reclaimSpace?.(scope)) ?? false;
     if (hasLogWork || hasTreeWork || scope === 'deleted') return hasLogWork || hasTreeWork;

@@ -4,7 +4,7 @@
  * Garbage collection may delete a file between the two steps. The tree then has a newer pointer, so the read
  * starts over.
  */
-import { CorruptionError } from '../corruption.js';
+import { CorruptionError, catchCorruption } from '../corruption.js';
 import type { EngineRow } from '../engine/engine.js';
 import {
   type Engine,
@@ -15,7 +15,7 @@ import {
   type ReadOptions,
 } from '../engine/engine.js';
 import { getNow, rangeAfter } from '../engine/rows.js';
-import { corruptBlock, valueFilePath } from './block.js';
+import { type Block, corruptBlock, valueFilePath } from './block.js';
 import type { ValueLogDeps } from './options.js';
 import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
@@ -40,7 +40,7 @@ interface BlockRead {
 
 export class ValueReader {
   constructor(
-    private readonly deps: Pick<ValueLogDeps, 'layout'>,
+    private readonly deps: Pick<ValueLogDeps, 'layout' | 'listener'>,
     private readonly tree: Engine,
     private readonly files: ValueFiles,
   ) {}
@@ -162,7 +162,14 @@ export class ValueReader {
 
   private async readValues(read: BlockRead, keys: readonly Buffer[], values: Values): Promise<void> {
     const { pointer, positions, indexes } = read;
-    const block = await this.files.readBlock(pointer, pointer.blockBytes);
+    let block: Block;
+    try {
+      block = await this.files.readBlock(pointer, pointer.blockBytes);
+    } catch (error) {
+      const corruption = catchCorruption(error);
+      for (const position of positions) this.deps.listener?.onUnreadableRow(keys[position]!, corruption);
+      throw corruption;
+    }
     block.values(indexes).forEach((value, at) => {
       const position = positions[at]!;
       if (!block.hasKeyAt(indexes[at]!, keys[position]!))

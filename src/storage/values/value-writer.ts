@@ -12,7 +12,15 @@ import { VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
 import type { Engine, EngineBatch, EngineWrite, WriteOptions } from '../engine/engine.js';
 import type { ValueLogDeps } from './options.js';
 import { type LogTail, SeparatedBatch } from './separated-batch.js';
-import { FIRST_KEY, fileRow, PROGRESS_KEY, type Progress, progressRow } from './tree-rows.js';
+import {
+  FIRST_KEY,
+  fileKey,
+  fileRow,
+  PROGRESS_KEY,
+  type Progress,
+  progressRow,
+  type ValueFile,
+} from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
 
 /** The event loop runs after this many rows or bytes have been encoded, which takes about a millisecond. */
@@ -79,6 +87,16 @@ export class ValueWriter {
     }
   }
 
+  /** Deletes a file to which no row points. Returns false if the disk is full. */
+  tryDeleteFile(file: ValueFile): Promise<boolean> {
+    // The file is removed under the lock as well, so that the survey cannot write its row again.
+    return this.exclusive(async () => {
+      const isUnlisted = await this.tryWrite([{ kind: 'delete', key: fileKey(file.number) }]);
+      if (isUnlisted) await this.files.remove(file);
+      return isUnlisted;
+    });
+  }
+
   /**
    * Returns false while the outcome of a batch is unknown. A batch that the tree rejected on a full disk may
    * still appear when the tree is reopened, which is certain to have happened once the tree accepts a write.
@@ -105,7 +123,9 @@ export class ValueWriter {
   /** Appends the large values to the log, and returns the rows for the tree, or undefined if the disk is full. */
   private async appendValues(batch: EngineBatch): Promise<SeparatedBatch | undefined> {
     const { files, progress } = this;
-    if ((files.active?.lengthBytes ?? 0) >= this.deps.settings.fileBytes) await files.seal();
+    const { active } = files;
+    if (active && (active.lengthBytes >= this.deps.settings.fileBytes || files.corrupt.has(active)))
+      await files.seal();
     const offset = files.active?.lengthBytes ?? 0;
     const unsampledBytes = offset === 0 ? 0 : this.unsampledBytes;
     const tail: LogTail = { file: files.active?.number ?? progress.nextFile, offset, unsampledBytes };

@@ -39,6 +39,8 @@ export interface InvariantDeps {
   readonly reporter: Reporter;
   readonly settings: NodeSettings['slot'];
   readonly disks: () => readonly Disk[];
+  /** Turns off the comparison of the replicas with their disks. */
+  readonly corruptsDisks?: boolean;
   readonly isGone?: (tableId: number, groupId: number) => boolean;
   readonly trueTime: TrueTime;
   /**
@@ -78,7 +80,9 @@ export class Invariants {
     this.leases = new Leases(reporter);
     this.members = new Members(reporter);
     this.promotions = new Promotions(reporter);
-    this.durability = new Durability(reporter, disks, deps.isGone);
+    this.durability = deps.corruptsDisks
+      ? new Durability({ ...reporter, fail: () => {} }, () => [])
+      : new Durability(reporter, disks, deps.isGone);
     this.logs = new Logs(reporter, this.durability);
     this.applied = new Applied(reporter, (entry, groupId) => {
       this.ledger.applied(entry);

@@ -49,20 +49,29 @@ const flipAt =
     return bytes;
   };
 
-/** Checks that some reads fail, that all others are correct, and that the next startup fails. */
+/** Checks that some reads fail, that all others are correct, and that the next process finds the same rows by itself. */
 async function assertDetected(corrupt: (disk: ValueLogDisk) => void, what: string): Promise<void> {
   const { disk, engine } = await withTwoFiles();
   corrupt(disk);
-  let failures = 0;
+  const lost = new Set<string>();
   for (const [key, expected] of MODEL) {
     const found = await engine.get(Buffer.from(key)).catch((error: unknown) => error);
-    if (found instanceof CorruptionError) failures++;
+    if (found instanceof CorruptionError) lost.add(key);
     else assert.deepEqual(found, Buffer.from(expected, 'latin1'), what);
   }
-  assert.ok(failures > 0, what);
+  assert.ok(lost.size > 0, what);
   await assert.rejects(readModel(engine), CorruptionError, what);
   await disk.files.remove(SUSPECT);
-  await assert.rejects(disk.open(), { name: 'CorruptionError', message: /\d+\.vlog/ }, what);
+  disk.unreadable.clear();
+  const reopened = await disk.open();
+  await reclaim(reopened, 'worthwhile');
+  assert.deepEqual(disk.unreadable, lost, what);
+  const deletions = [...lost].map((key): EngineWrite => ({ kind: 'delete', key: Buffer.from(key) }));
+  await reopened.write(deletions, SYNCED);
+  await reclaim(reopened, 'worthwhile');
+  assert.deepEqual(await readModel(reopened), withBatch(MODEL, deletions), what);
+  assert.equal(disk.unreadable.size, 0, what);
+  await disk.assertNoOrphanFiles(what);
 }
 
 test('a flipped bit at any offset of a block is detected', async () => {
@@ -99,48 +108,45 @@ test('a valid file from another node never supplies the value of a different key
   await assert.rejects(engine.get(keyOf(0)), CorruptionError);
 });
 
-test('a missing file is detected at startup, and no other file is deleted', async () => {
+test('a missing file and a bad sector are corruption', async () => {
   for (const path of [FIRST, SECOND]) {
-    const { disk, engine } = await withTwoFiles();
-    await disk.files.remove(path);
-    await assert.rejects(readModel(engine));
-    await assert.rejects(disk.open(), { name: 'CorruptionError', message: `${path} is missing` });
-    assert.equal(disk.logPaths.length, 1);
+    await assertDetected(({ files }) => files.lose(path), 'missing');
+    await assertDetected(({ files }) => files.breakSector(path, 10), 'EIO');
   }
 });
 
-test('garbage collection does not copy or delete a corrupt file', async () => {
-  const { disk, engine } = await withTwoFiles();
-  await engine.write(deleteRows([3]), SYNCED);
-  disk.files.corrupt(FIRST, flipAt(100));
-  await assert.rejects(reclaim(engine, 'all'), CorruptionError);
-  assert.deepEqual(disk.logPaths, [FIRST, SECOND]);
-  assert.equal(String(await disk.files.readFile(SUSPECT)), '1');
+test('a bad block that nothing points to is skipped by garbage collection and at startup', async () => {
+  for (const restarts of [false, true]) {
+    const { disk, engine } = await withTwoFiles();
+    await engine.write(deleteRows([0, 1]), SYNCED);
+    disk.files.corrupt(FIRST, flipAt(5));
+    const running = restarts ? await disk.open() : engine;
+    await reclaim(running, 'all');
+    assert.deepEqual(await readModel(running), withBatch(MODEL, deleteRows([0, 1])));
+    assert.ok(!disk.logPaths.includes(FIRST));
+  }
 });
 
-test('the marker of a transient read error is removed at the next startup', async () => {
+test('a corrupt file is kept while a row points into its bad block, which may become readable again', async () => {
   const { disk, engine } = await withTwoFiles();
+  await engine.write(deleteRows([2, 3]), SYNCED);
   disk.files.corrupt(FIRST, flipAt(100));
-  await assert.rejects(readModel(engine), CorruptionError);
+  await reclaim(engine, 'all');
+  assert.deepEqual(disk.logPaths, [FIRST, SECOND]);
+  assert.equal(String(await disk.files.readFile(SUSPECT)), '1');
   disk.files.corrupt(FIRST, flipAt(100));
-  assert.deepEqual(await readModel(await disk.open()), MODEL);
+  await reclaim(engine, 'all');
+  assert.deepEqual(await readModel(engine), withBatch(MODEL, deleteRows([2, 3])));
   assert.equal(await disk.files.readFile(SUSPECT), undefined);
 });
 
-test('a large log is scrubbed in the background, and the next startup replaces a corrupt engine', async () => {
+test('a large log is scrubbed in the background, which reports the rows of a bad block', async () => {
   const [files, tree] = [new SimFiles(), new MemoryEngine()];
-  let replacements = 0;
-  const runtime = {
-    env: immediateEnv,
-    files,
-    openEngine: async () => Object.assign(tree, { close: async () => {} }),
-    replaceEngine: async () => {
-      replacements++;
-      for (const path of files.content.keys()) await files.remove(path);
-      return new MemoryEngine();
-    },
-  } as unknown as NodeRuntime;
-  const start = async (): Promise<Engine> => (await openNodeEngine(runtime, TINY_SETTINGS, () => 99)).engine;
+  const runtime = { env: immediateEnv, files, openEngine: async () => tree } as unknown as NodeRuntime;
+  const unreadable: Buffer[] = [];
+  const listener = { onUnreadableRow: (key: Buffer) => void unreadable.push(key), onRepaired: () => {} };
+  const start = async (): Promise<Engine> =>
+    (await openNodeEngine(runtime, TINY_SETTINGS, () => 99, listener)).engine;
   const keyIn = (stateId: number): Buffer => recordKey(stateId, keyHashesOf(keyOf(0)), keyOf(0));
   const put = (stateId: number): EngineWrite[] => [
     { kind: 'put', key: keyIn(stateId), value: randomValue(seededRandom(stateId), 1000) },
@@ -152,13 +158,10 @@ test('a large log is scrubbed in the background, and the next startup replaces a
   await withChecksums(tree).write([huge, progressRow({ nextFile: 4, migrateFrom: undefined })], SYNCED);
   files.corrupt(FIRST, flipAt(100));
 
-  await assert.rejects(reclaim(await start(), 'worthwhile'), { message: /000001\.vlog.*checksum mismatch/ });
-  assert.equal(replacements, 0);
-  const replaced = await start();
-  assert.equal(replacements, 1);
-  assert.equal(await replaced.get(keyIn(1)), undefined);
-  await replaced.write(put(1), SYNCED);
-  assert.equal((await replaced.get(keyIn(1)))?.length, 1000);
+  const second = await start();
+  await reclaim(second, 'worthwhile');
+  assert.deepEqual(unreadable, [keyIn(1)]);
+  for (const stateId of [2, 3]) assert.equal((await second.get(keyIn(stateId)))?.length, 1000);
 });
 
 /** Changes a row of the tree so that its checksum fails. A restart does not detect or repair that. */

@@ -57,6 +57,8 @@ export class ValueLogDisk {
   /** Runs the I/O operations of both the files and the tree. */
   schedule: Schedule = inMicrotask;
   mayCreate = true;
+  /** The keys that the value log has reported as unreadable since it was last repaired. */
+  readonly unreadable = new Set<string>();
   /**
    * Makes writes to the tree run out of space. With `inDoubt`, the failed batch appears when the tree is
    * reopened, as it does if LevelDB could write its log but not sync it.
@@ -82,7 +84,18 @@ export class ValueLogDisk {
       reopenFreeBytesMin: 1,
     });
     const mayCreate = (): boolean => this.mayCreate;
-    return openValueLogEngine(withChecksums(tree), { env: immediateEnv, files, settings, layout, mayCreate });
+    const listener = {
+      onUnreadableRow: (key: Buffer) => void this.unreadable.add(String(key)),
+      onRepaired: () => this.unreadable.clear(),
+    };
+    return openValueLogEngine(withChecksums(tree), {
+      env: immediateEnv,
+      files,
+      settings,
+      layout,
+      mayCreate,
+      listener,
+    });
   }
 
   /** Kills the process or cuts the power. Operations in flight never complete. */

@@ -118,7 +118,8 @@ class SlotIndexReader extends SlotPostingReader implements IndexReader {
           return read(new ReadView(state, this.nowMs, progress, Number.POSITIVE_INFINITY));
         } catch (error) {
           if (!(error instanceof PageFault)) throw error;
-          await loader.loadThrottled(error.needs, progress, progress);
+          const corruption = await loader.loadThrottled(error.needs, progress, progress);
+          if (corruption) throw corruption;
         }
       }
     } finally {

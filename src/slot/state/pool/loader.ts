@@ -17,6 +17,7 @@
  */
 
 import type { Env } from '../../../runtime/env.js';
+import { isCorruption } from '../../../storage/corruption.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
 import { invariant } from '../../../util/assert.js';
@@ -55,6 +56,9 @@ export interface LoaderDeps {
   fatal(error: unknown): void;
 }
 
+// biome-ignore lint/suspicious/noConfusingVoidType: A successful load passes on a promise without a value.
+type LoadResult = Error | void;
+
 export class Loader {
   private readonly pins = new Pins();
   private readonly loadedBytes = new WeakMap<object, number>();
@@ -79,7 +83,7 @@ export class Loader {
    * The most recently announced long read. A long read blocks the event loop, so the node first announces the
    * stall to its peers, which would otherwise consider it down.
    */
-  private longRead = Promise.resolve();
+  private longRead: Promise<LoadResult> = Promise.resolve();
   private readonly member: PoolMember;
 
   constructor(
@@ -103,10 +107,10 @@ export class Loader {
   }
 
   /**
-   * Loads the missing data, and resolves when `owner` may be retried. Never rejects, because an engine read
-   * failure is fatal.
+   * Loads the missing data, and resolves when `owner` may be retried. If the data is corrupt, resolves with
+   * that error. Never rejects, because any other failure is fatal.
    */
-  load(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
+  load(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<LoadResult> {
     const names = needs.map(pinNameOf);
     this.pins.add(owner, names);
     this.deps.shared.stats.faults++;
@@ -117,7 +121,11 @@ export class Loader {
     const loading = isOneRecord
       ? this.loadRecord(first!, names[0]!)
       : this.loadAll(needs, names, progress, owner);
-    return loading.catch(this.onLoadFailed);
+    return loading.catch((error) =>
+      isCorruption(error)
+        ? this.loadAlone(needs, progress).catch(this.onLoadFailed)
+        : this.onLoadFailed(error),
+    );
   }
 
   /**
@@ -207,8 +215,21 @@ export class Loader {
     return true;
   }
 
+  /** Loads are shared between owners, so the corruption that failed one may be in another owner's data. */
+  private async loadAlone(needs: readonly PageNeed[], progress: LoadProgress): Promise<void> {
+    for (const need of needs) {
+      if (need.kind === 'page') await this.state.loadPages([need]);
+      if (need.kind === 'record' && !this.isCached(pinNameOf(need), need.forOverwrite))
+        await this.state.loadUncached([need.key], [pinNameOf(need)], need.forOverwrite);
+      if (need.kind === 'expiries') await this.state.loadExpiries();
+      if (need.kind === 'range')
+        await loadScanRange(this.deps.disks.engine, this.state, need.scanRange, progress);
+    }
+  }
+
   /** If the engine was reopened, the next attempt requests the missing data again. */
-  private readonly onLoadFailed = (error: unknown): void => {
+  private readonly onLoadFailed = (error: unknown): LoadResult => {
+    if (isCorruption(error)) return error;
     if (!(error instanceof EngineReopened)) this.deps.fatal(error);
   };
 
@@ -216,12 +237,16 @@ export class Loader {
    * Like `load`, for an owner that can wait. Only one owner that exceeds the slot's share of the pool
    * proceeds at a time.
    */
-  loadThrottled(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
+  loadThrottled(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<LoadResult> {
     const isSmall = this.bytesLoadedFor(owner) <= this.member.shareBytes && !needs.some(isStallAnnouncement);
     return isSmall ? this.load(needs, progress, owner) : this.loadInTurn(needs, progress, owner);
   }
 
-  private async loadInTurn(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
+  private async loadInTurn(
+    needs: readonly PageNeed[],
+    progress: LoadProgress,
+    owner: object,
+  ): Promise<LoadResult> {
     if (this.bytesLoadedFor(owner) > this.member.shareBytes) {
       while (this.oversizedOwner !== undefined && this.oversizedOwner !== owner) {
         await new Promise<void>((resolve) => this.oversizedWaiters.push(resolve));
@@ -232,7 +257,7 @@ export class Loader {
     // Announce long reads one at a time. Otherwise they would all run back to back, with no other work in
     // between.
     this.longRead = this.longRead.then(() => this.load(needs, progress, owner));
-    await this.longRead;
+    return this.longRead;
   }
 
   /** Returns the bytes of pages loaded for this owner so far. */
@@ -353,6 +378,13 @@ function pinNameOf(need: PageNeed): string {
   if (need.kind === 'record') return toKeyName(need.key);
   if (need.kind === 'page') return pagePinName(need);
   return need.kind === 'range' ? scanPinName(need.scanRange) : NO_PIN;
+}
+
+/** Returns a string that is equal for two page faults if they need the same data. */
+export function signatureOfNeeds(needs: readonly PageNeed[]): string {
+  return JSON.stringify(
+    needs.map((need) => [pinNameOf(need), need.kind === 'record' && need.forOverwrite === true]),
+  );
 }
 
 /** No key, page or scan range has this name. */

@@ -1,0 +1,57 @@
+/** Opens a node's storage engine and binlog, and reconciles them after a crash or corruption. */
+import { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
+import {
+  appliedIndexLookup,
+  finishInstalls,
+  maxSnapshotStateId,
+  type StoredState,
+} from '../../slot/checkpoint/stored-states.js';
+import type { OpenedBinlog } from '../../storage/binlog/recovery.js';
+import type { NodeSettings } from '../config/settings.js';
+import type { DegradedReplicas } from '../replicas/degraded-replicas.js';
+import type { NodeRuntime } from '../runtime.js';
+import { openNodeBinlog } from './open-binlog.js';
+import { type OpenedEngine, openNodeEngine, recordEngineLosses } from './open-engine.js';
+
+export interface OpenedStorage extends OpenedEngine {
+  readonly checkpointer: Checkpointer;
+  readonly recovery: OpenedBinlog;
+  /** The state from which each replica resumes. */
+  readonly stored: ReadonlyMap<number, StoredState>;
+}
+
+/** `featureLevel` and `degraded` are not called before this has resolved. */
+export async function openStorage(
+  runtime: NodeRuntime,
+  settings: NodeSettings,
+  featureLevel: () => number,
+  degraded: () => DegradedReplicas,
+): Promise<OpenedStorage> {
+  let isOpen = false;
+  const opened = await openNodeEngine(runtime, settings.valueLog, () => (isOpen ? featureLevel() : 0), {
+    onUnreadableRow: (row, error) => degraded().onUnreadableRow(row, error),
+    onRepaired: () => degraded().onRepaired(),
+  });
+  const { engine, states } = opened;
+  const checkpointer = new Checkpointer(
+    runtime.env,
+    engine,
+    settings.checkpoint,
+    states.lastStateId,
+    runtime.fatal,
+  );
+  const recovery = await openNodeBinlog(
+    runtime,
+    {
+      ...settings.binlog,
+      onPinned: () => void checkpointer.runRound(),
+      onUnreadable: (replicaId, index) => degraded().onUnreadableLog(replicaId, index),
+    },
+    appliedIndexLookup(states),
+  );
+  checkpointer.skipStateIds(maxSnapshotStateId(recovery.replicas.values()));
+  const stored = await finishInstalls(engine, states, recovery.replicas.values());
+  await recordEngineLosses(runtime, opened, stored);
+  isOpen = true;
+  return { ...opened, checkpointer, recovery, stored };
+}

@@ -1,0 +1,87 @@
+/**
+ * How a running replica deals with data that it cannot read. Requests for that data are sent to another replica, or
+ * fail if there is none. All other requests are served as usual.
+ *
+ * A logged write must be applied, so writes to keys that are known to be unreadable are kept out of the log.
+ */
+import { CORRUPT_REJECTION_LEVEL } from '../../cluster/features.js';
+import { membersOf } from '../../raft/membership.js';
+import type { Raft } from '../../raft/raft.js';
+import { isCorruption } from '../../storage/corruption.js';
+import { toKeyName } from '../model/key-encoding.js';
+import { keysOfBody, type RequestBody } from '../model/request-body.js';
+import type { StateMachine } from '../model/state-machine.js';
+import type { SlotState } from '../state/slot-state.js';
+import type { RejectionReason } from './request.js';
+
+const KEYS_MAX = 100_000;
+
+/** The members of `Slot` that are used here. */
+interface ReadingSlot {
+  readonly raft: Raft;
+  readonly state: SlotState;
+  readonly stateMachine: Pick<StateMachine<unknown>, 'keys' | 'isBlindWrite'>;
+  readonly peers: { featureLevel(): number };
+  report(event: { readonly kind: 'unreadable'; readonly error: Error }): void;
+  fatal(error: unknown): void;
+}
+
+export class UnreadableData {
+  private readonly names = new Set<string>();
+
+  constructor(private readonly slot: ReadingSlot) {}
+
+  /** True if no other replica has the slot's data. A learner may still be waiting for it. */
+  get isOnlyCopy(): boolean {
+    const { voters, votersOutgoing } = this.slot.raft.status.configuration;
+    return voters.length === 1 && votersOutgoing.length === 0;
+  }
+
+  /** True if no other replica applies the log, and could diverge from this one. */
+  get maySkipWrites(): boolean {
+    return membersOf(this.slot.raft.status.configuration).length === 1;
+  }
+
+  get rejection(): RejectionReason {
+    return this.isOnlyCopy && this.slot.peers.featureLevel() >= CORRUPT_REJECTION_LEVEL
+      ? 'corrupt'
+      : 'notLeader';
+  }
+
+  /** Handles the failure of any read that the replica can do without. Errors other than corruption are fatal. */
+  readonly onReadFailed = (error: unknown): void => {
+    if (isCorruption(error)) this.slot.report({ kind: 'unreadable', error });
+    else this.slot.fatal(error);
+  };
+
+  addKey(key: Buffer): void {
+    if (this.names.size < KEYS_MAX) this.names.add(toKeyName(key));
+  }
+
+  clear(): void {
+    this.names.clear();
+  }
+
+  /** Returns true if the write would need the value of an unreadable key. */
+  blocksWrite(body: RequestBody): boolean {
+    if (this.names.size === 0 || !this.isOnlyCopy) return false;
+    const { stateMachine } = this.slot;
+    if (body.kind === 'step')
+      return body.command.kind === 'lock' && keysOfBody(body, stateMachine).some(this.isUnreadable);
+    return body.commands.some(
+      (argv) => !stateMachine.isBlindWrite?.(argv) && stateMachine.keys(argv).some(this.isUnreadable),
+    );
+  }
+
+  private readonly isUnreadable = (key: Buffer): boolean => {
+    const { state } = this.slot;
+    const name = toKeyName(key);
+    if (!this.names.has(name) || state.find(name) !== undefined) return false;
+    // The key may have been replaced and evicted since.
+    state.load([key]).then(
+      () => this.names.delete(name),
+      () => {},
+    );
+    return true;
+  };
+}

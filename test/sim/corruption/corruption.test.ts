@@ -1,0 +1,93 @@
+/** Tests of local repair in simulated clusters: a few random seeds, and the cases in which a replica must not be given up. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { seededRandom } from '../../../src/runtime/random.js';
+import type { Scenario } from '../scenario.js';
+import type { SimCluster } from '../sim-cluster.js';
+import { send, settle } from './registers.js';
+import { CorruptionRun, corruptionScenario, runCorruptionSeed, withCorruptibleCluster } from './scenario.js';
+
+type Call = (...commands: readonly string[]) => Promise<string[]>;
+
+const VALUE = 'v'.repeat(2000);
+const SINGLE = { machines: 1, replicas: 1 };
+const CORRUPT = /^-ERR the stored value is corrupt/;
+
+/** The cluster has one slot, with the keys `first` and `second` besides the registers. */
+async function inCluster(
+  overrides: Partial<Scenario>,
+  body: (sim: SimCluster, run: CorruptionRun, call: Call) => Promise<void>,
+): Promise<void> {
+  const random = seededRandom(1);
+  await withCorruptibleCluster(1, { ...corruptionScenario(random), slots: 1, ...overrides }, async (sim) => {
+    const run = new CorruptionRun(sim, random);
+    const call: Call = (...commands) => settle(sim, send(sim, 1, ...commands.map((line) => line.split(' '))));
+    await call(`SET first ${VALUE}`, `SET second ${VALUE}`);
+    await run.registers.fill();
+    await run.waitForRepair();
+    await body(sim, run, call);
+  });
+}
+
+for (const seed of [1, 2, 3, 4])
+  test(`seed ${seed}: the cluster repairs itself without losing a write`, async () => {
+    await runCorruptionSeed(seed);
+  });
+
+test('a node that has lost acknowledged entries does not help to elect a leader without them', () =>
+  inCluster({}, (_sim, run) => run.loseAcknowledgedTail()));
+
+for (const fault of ['flip', 'EIO'] as const)
+  test(`${fault} in the only copy of a value: only that key fails, until it is replaced`, () =>
+    inCluster({ ...SINGLE, slots: 2 }, async (sim, run, call) => {
+      for (const groupId of sim.groupIds())
+        for (const name of ['first', 'second'])
+          await run.corruptValue(sim.machines[0]!, groupId, fault, name);
+      const [read, write] = await call('GET first', 'SET {first}other 1');
+      assert.match(read!, CORRUPT);
+      assert.equal(write, 'OK');
+      for (const command of ['APPEND first x', 'MGET first a b', 'RENAME first a', 'RENAME first b'])
+        assert.match((await call(command))[0]!, CORRUPT, command);
+      await run.registers.assertAllReadable();
+      await run.restart(sim.machines[0]!);
+      await run.registers.assertAllReadable();
+      assert.match((await call('GET second'))[0]!, CORRUPT);
+      assert.deepEqual(await call('SET first new', 'APPEND first er', 'DEL second'), ['OK', '5', '1']);
+      await run.assertRepaired();
+    }));
+
+test('a write that is the first to meet a bad block in the only copy fails alone', () =>
+  inCluster(SINGLE, async (sim, run, call) => {
+    await run.corruptValue(sim.machines[0]!, sim.groupIds()[0]!, 'flip', 'first');
+    const [failed, next] = await call('APPEND first x', 'APPEND second x');
+    assert.match(failed!, /^-UNCERTAIN the stored value is corrupt/);
+    assert.equal(next, `${VALUE.length + 1}`);
+    await run.registers.assertAllReadable();
+  }));
+
+for (const replicas of [2, 3])
+  test(`a slot with ${replicas} replicas is repaired from the only intact one, without an error`, () =>
+    inCluster({ machines: replicas, replicas }, async (sim, run, call) => {
+      const groupId = sim.groupIds()[0]!;
+      const intact = sim.machines.find(({ node }) => !node!.replicas.get(groupId)!.isLeader);
+      const victims = sim.machines.filter((machine) => machine !== intact);
+      for (const machine of victims) await run.corruptValue(machine, groupId, 'flip', 'first');
+      assert.deepEqual(await call('GET first'), [VALUE]);
+      for (const machine of victims) await run.restart(machine);
+      await run.assertRepaired();
+      assert.deepEqual(await call('GET first'), [VALUE]);
+    }));
+
+test('a flipped bit in a log entry that a checkpoint covers costs a single node nothing', () =>
+  inCluster(SINGLE, async (sim, run, call) => {
+    const machine = sim.machines[0]!;
+    for (const command of ['SET first obsolete', 'SET first current']) await call(command);
+    await settle(sim, machine.node!.checkpointer.runRound());
+    const [path, bytes] = [...machine.files.content].find(([, bytes]) => bytes.includes('obsolete'))!;
+    run.inject(machine, path, 'flip', bytes.indexOf('obsolete'));
+    for (let restarts = 0; restarts < 2; restarts++) {
+      await run.restart(machine);
+      await run.assertRepaired();
+      assert.deepEqual(await call('GET first'), ['current']);
+    }
+  }));
