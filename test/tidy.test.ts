@@ -46,7 +46,9 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'slot/state/usage/key-sweep',
     'resp/reply',
   ],
+  'bulk-load': ['slot', 'search', 'resp/reply'],
   scripting: [
+    'bulk-load/state-machine',
     'commands',
     'search/state-machine',
     'cluster/features',
@@ -64,6 +66,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'commands',
     'scripting',
     'search',
+    'bulk-load',
     'rpc',
     'join',
     'cluster',
@@ -79,7 +82,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'resp/decoder',
     'resp/reply',
   ],
-  backup: ['node', 'pm', 'rpc', 'slot', 'storage', 'cluster'],
+  backup: ['bulk-load', 'search/index/catalog', 'node', 'pm', 'rpc', 'slot', 'storage', 'cluster'],
   cli: ['node', 'pm', 'join', 'rpc', 'resp', 'cluster', 'import-export', 'backup'],
 };
 /** Directories that all others may import. */

@@ -102,6 +102,8 @@ export const MESSAGE_BACKLOG_LEVEL = 8;
 export const INVALIDATION_TABLE_LEVEL = 8;
 /** Nodes below this level do not know the rejection of a request whose data is corrupt. */
 export const CORRUPT_REJECTION_LEVEL = 8;
+/** Nodes below this level cannot apply the log entries that restore a table into a running cluster. */
+export const TABLE_RESTORE_LEVEL = 8;
 /** Slots store secondary indexes and run queries. */
 export const SEARCH_LEVEL = 7;
 /** Nodes below this level backfill every index, even one that was created with `SKIPINITIALSCAN`. */

@@ -144,6 +144,8 @@ export interface TableInfo extends TableLimit {
   readonly sharesPassword?: true;
   /** The table is about to be dropped, so its slots commit no more transactions with other tables. */
   readonly isDropping?: true;
+  /** Set while the table is being restored from a backup. It is then incomplete, and closed to clients. */
+  readonly restoreId?: number;
   /**
    * Set if the table is range-partitioned, so that each slot holds a contiguous range of keys. If absent, the
    * table is hash-partitioned.

@@ -76,6 +76,7 @@ import { loadOrCreateRegistrationKey } from './identity/json-files.js';
 import { type Identity, Node } from './node.js';
 import { Presence } from './presence.js';
 import { createBackupReader } from './replicas/backup-reader.js';
+import { createLoadHandler } from './replicas/load-handler.js';
 import type { NodeRuntime } from './runtime.js';
 import { requirePorts, requireUnlockedEngine } from './startup-checks.js';
 import type { ProcessStats } from './stats/process-stats.js';
@@ -467,6 +468,7 @@ class NodeProcess {
       followPm,
       beginManager: initializeManager,
       continuePass,
+      load: createLoadHandler(() => this.node as Node | undefined),
       storage: {
         compact: () => compaction.follow(),
         measure: async (groupIds: readonly number[]) => measureSlots(this.env, this.node.replicas, groupIds),

@@ -60,6 +60,7 @@ import { DeadNodeReplacer } from './replicas/dead-node-replacement.js';
 import { corruptReplicaPlanner } from './replicas/rebuild-corrupt.js';
 import { SlotRecovery } from './replicas/unsafe-recovery.js';
 import { upReplicationPlanner } from './replicas/up-replicate.js';
+import { restoreRisks, TableRestores } from './restore/table-restores.js';
 import { ScanSchedule } from './scan-schedule.js';
 import { type AutoSplitLimits, AutoSplitter } from './slots/auto-split.js';
 import { SplitMergePlanner } from './slots/split-merge-planner.js';
@@ -129,6 +130,7 @@ export class Manager {
   readonly users: Users;
   readonly tableDrops: TableDrops;
   readonly tableLimits: TableLimits;
+  readonly tableRestores: TableRestores;
   readonly nodeChanges: NodeChanges;
   readonly operations: Operations;
   readonly slotRecovery: SlotRecovery;
@@ -174,13 +176,13 @@ export class Manager {
     this.passwords = new Passwords(catalog, options, env.log, metadataGuard);
     this.tableDrops = new TableDrops(env, catalog, nodeRegistry);
     this.tableLimits = new TableLimits(catalog, env.log, metadataGuard);
+    const placementView = (state: State): PlacementView => this.placementView(state);
+    this.tableRestores = new TableRestores(catalog, env.log, metadataGuard, placementView);
     this.users = new Users(catalog, env.log, metadataGuard);
     this.nodeChanges = new NodeChanges(env, catalog, nodeRegistry, metadataGuard);
     this.operations = new Operations(env, catalog, nodeRegistry, this.nodeChanges, metadataGuard);
     this.slotRecovery = new SlotRecovery(env, catalog, nodeRegistry, metadataGuard);
-    this.migration = new MetadataMigration(store, catalog, metadataGuard, (state) =>
-      this.placementView(state),
-    );
+    this.migration = new MetadataMigration(store, catalog, metadataGuard, placementView);
     this.missingNodes = new MissingNodes(env, nodeRegistry, options.sendAddress ?? (async () => {}));
     this.autoSplitter = new AutoSplitter(
       env,
@@ -263,6 +265,7 @@ export class Manager {
       ...divergenceRisks(state, this.nodeRegistry),
       ...networkRisks(state.nodes, health),
       ...this.stalledOperations.risks(),
+      ...restoreRisks(state),
       ...(clusterFeatureLevel(state) >= ADVISORY_RISKS_LEVEL
         ? [...openTableRisks(state), ...placementRisks(state, health)]
         : []),

@@ -4,7 +4,7 @@
  * all start it, each with its own store and environment.
  */
 
-import { Server } from '@grpc/grpc-js';
+import { Server, type ServiceDefinition, type UntypedServiceImplementation } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import type { managerSettings } from '../cluster/manager-settings.js';
 import type { NodeInfo } from '../cluster/topology.js';
@@ -21,6 +21,7 @@ import { managerAddresses, reachableHost } from '../rpc/placement/manager-addres
 import { loadPlacementProto } from '../rpc/placement/placement-wire.js';
 import { hostPort, isLoopback, type Security } from '../rpc/security/credentials.js';
 import { type ExchangeHandler, exchangeAddresses, serveAddresses } from '../rpc/services/address-service.js';
+import { restoreService } from '../rpc/services/restore-service.js';
 import type { announcePmAddress } from '../rpc/services/topology-service.js';
 import type { Env } from '../runtime/env.js';
 import { hashPassword, verifyPassword } from '../util/password.js';
@@ -33,6 +34,7 @@ import { Manager, type ManagerOptions } from './manager.js';
 import { comparableSettings, type MigrationServiceDeps, migrationHandlers } from './migration/service.js';
 import type { ClusterRecord } from './model.js';
 import { compactHandler } from './nodes/compaction.js';
+import { restoreHandlers } from './restore/service.js';
 import { adminHandlers } from './services/admin.js';
 import { CallDispatcher, READ } from './services/call-dispatcher.js';
 import { serveGrpcHealth } from './services/grpc-health.js';
@@ -273,26 +275,29 @@ function addServices(
     identify,
   });
   server.addService(placementDefinition, sessions);
-  const migrationCalls = new CallDispatcher({ ...nodeCallOptions, service: moveService() });
-  server.addService(
-    moveService(),
-    migrationHandlers({
-      migration: manager.migration,
-      calls: migrationCalls,
-      settings: comparableSettings(config),
-      pmProcess,
-    }),
+  const dispatchers = [admin, placement];
+  const serve = (
+    definition: ServiceDefinition,
+    handlers: (calls: CallDispatcher) => UntypedServiceImplementation,
+  ): void => {
+    dispatchers.push(new CallDispatcher({ ...nodeCallOptions, service: definition }));
+    server.addService(definition, handlers(dispatchers.at(-1)!));
+  };
+  const settings = comparableSettings(config);
+  serve(moveService(), (calls) =>
+    migrationHandlers({ migration: manager.migration, calls, settings, pmProcess }),
   );
+  serve(restoreService(), (calls) => restoreHandlers(manager, calls));
   const reflectedProtos = { ...adminProto, ...placementProto, ...loadProto('grpc/health/v1/health.proto') };
   new ReflectionService(reflectedProtos).addToServer(server);
-  if (joinServer === undefined) return { calls: [admin, placement, migrationCalls], site };
+  if (joinServer === undefined) return { calls: dispatchers, site };
   const joins = new JoinHandler({
     ...{ security, env, otherLeader, files: config },
     isRotating: trust && (() => trust.isRotating()),
     ...joinCallbacks(manager),
   });
   joins.serveOn(server, joinServer);
-  return { calls: [admin, placement, migrationCalls, joins.calls], site };
+  return { calls: [...dispatchers, joins.calls], site };
 }
 
 function joinCallbacks(manager: Manager): Pick<JoinOptions, 'members' | 'managers'> {

@@ -1,11 +1,13 @@
 /**
- * Creates the replicated state machine that a node's slots (shards) use, with the Lua engine and search attached.
+ * Creates the replicated state machine that a node's slots (shards) use, with Lua, search and bulk loading attached.
  *
  * All slots in a process share one VM for each supported Redis version. This is safe because scripts run
  * synchronously and the VM is reset before each run.
  */
+
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { withBulkLoad } from '../bulk-load/state-machine.js';
 import { usesRedis74Behavior } from '../commands/core/feature-levels.js';
 import { createStateMachine } from '../commands/core/state-machine.js';
 import { redisVersion } from '../commands/server/connection.js';
@@ -29,8 +31,8 @@ const legacyRunner = new ScriptRunner(readLuaWasm, { version: '7.2.6', hasClock:
 const engine = new LuaEngine(runner);
 const legacyEngine = new LuaEngine(legacyRunner);
 
-export const stateMachine = withSearch(
-  createStateMachine((ctx) => (usesRedis74Behavior(ctx) ? engine : legacyEngine)),
+export const stateMachine = withBulkLoad(
+  withSearch(createStateMachine((ctx) => (usesRedis74Behavior(ctx) ? engine : legacyEngine))),
 );
 
 /** Returns the memory used by the VMs. Each VM is created when it first runs a script. */

@@ -126,6 +126,7 @@ test('status shows nodes, slots and where their leaders are', async () => {
       olderPasswordValid: false,
       sizeLimitBytes: 0,
       evictionPolicy: 'noeviction',
+      restoring: false,
       slots: 16,
     },
   );

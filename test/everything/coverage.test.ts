@@ -45,6 +45,7 @@ const EXCLUDED_FEATURES = {
   'matter only between versions': 'FIRST SCRIPT_LEVEL_CHECK NEW_DUMP_FORMATS CORRUPT_REJECTION',
   'consist of the splits, merges and moves above':
     'SetTableSlots UpdateTable DrainNode DrainMachine ActivateNode Rebalance ReplaceNode RemoveNode CancelOperation',
+  'act only on a table that is closed to clients': 'TABLE_RESTORE',
   'may lose data by design': 'UNSAFE_RECOVERY RecoverSlot',
   'belong to Pub/Sub': 'PUBSUB MESSAGE_TAKEOVER MESSAGE_BACKLOG INVALIDATION_TABLE',
   'manage credentials': 'CA_ROTATION SHARED_PASSWORD ShareDefaultPassword SetTablePassword DropUser',

@@ -82,6 +82,10 @@ const RELEASED_ARGS: readonly (readonly [args: readonly string[], body: RequestB
   [['\0rows', TXN_ID], step({ kind: 'confirm', txnId: TXN_ID })],
   [['\0finish', TXN_ID, ''], step({ kind: 'finish', txnId: TXN_ID, writeSet: key('') })],
   [['\0fate', TXN_ID], step({ kind: 'isOpen', txnId: TXN_ID })],
+  [
+    ['\0load', 'put', '\x07', '\x01\x01a', 'v'],
+    step({ kind: 'load', step: 'put', restoreId: 7, keys: [key('a')], values: [key('v')] }),
+  ],
   [['\0home', 'a', 'b'], step({ kind: 'copyPages', keys: [key('a'), key('b')] })],
   [['\0expect'], step({ kind: 'expectMerge', groupId: undefined })],
   [

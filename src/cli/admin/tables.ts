@@ -12,6 +12,7 @@ import { plural } from '../../util/plural.js';
 import { addClientOptions, formatTable, integerOption, withAdminClient } from '../common/admin-client.js';
 import { formatEnumName, formatReplicaCount, tableJson } from '../diagnostics/status.js';
 import { addWaitOptions, reportOperation, type WaitOptions } from './operations.js';
+import { registerCancelRestore } from './restore-table.js';
 import { formatLimit, registerTableLimit } from './table-limit.js';
 import { registerTableReplicas } from './table-replicas.js';
 
@@ -37,6 +38,7 @@ export function registerTable(program: Command): void {
   registerSlots(table);
   registerTableLimit(table);
   registerPassword(table);
+  registerCancelRestore(table);
   addClientOptions(table.command('share-password <on|off>'))
     .description('set whether tables without a password require the password of table default')
     .action(sharePassword);
@@ -170,7 +172,7 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
   const withoutPassword = isShared ? 'default' : 'no';
   const rows = tables.map((table) => [
     table.tableId,
-    table.name,
+    table.restoring ? `${table.name} (restoring)` : table.name,
     table.slots,
     (table.replicasWanted ?? 0) > table.replicas
       ? `${table.replicas} of ${table.replicasWanted}`

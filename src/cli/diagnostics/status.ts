@@ -116,6 +116,7 @@ export function tableJson(table: AdminTable): object {
     olderPasswordValid: table.olderPasswordValid,
     sizeLimitBytes: table.sizeLimitBytes,
     evictionPolicy: table.evictionPolicy || 'noeviction',
+    restoring: table.restoring,
   };
 }
 

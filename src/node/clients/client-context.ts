@@ -17,6 +17,7 @@
  * - Tables are identified by id, so a table that is created under the name of a dropped one is a different
  *   table.
  */
+import { RESTORING } from '../../bulk-load/state-machine.js';
 import { databaseNumber } from '../../cluster/databases.js';
 import { userTables } from '../../cluster/manager-table.js';
 import { passwordSource } from '../../cluster/table-passwords.js';
@@ -75,6 +76,12 @@ export class ClientContext implements ClientContextView {
 
   /** The selected table. If it is undefined, commands that access data fail with `noTableError`. */
   get currentTable(): TableInfo | undefined {
+    const table = this.chosenTable;
+    return table?.restoreId === undefined ? table : undefined;
+  }
+
+  /** Like `currentTable`, but includes a table that is being restored. Permissions depend on this one. */
+  private get chosenTable(): TableInfo | undefined {
     return this.selectFailed ? undefined : this.selected;
   }
 
@@ -118,24 +125,24 @@ export class ClientContext implements ClientContextView {
 
   /** Number of the selected database; undefined in a named table. */
   get selectedDatabase(): number | undefined {
-    const { currentTable } = this;
-    return currentTable && databaseNumber(currentTable);
+    const { chosenTable } = this;
+    return chosenTable && databaseNumber(chosenTable);
   }
 
   /** The user name that CLIENT LIST shows. For the owner of a named table, this is the table's name. */
   get user(): string {
     if (this.aclUserName !== undefined) return this.aclUserName;
-    const { currentTable } = this;
-    if (currentTable === undefined || databaseNumber(currentTable) !== undefined) return DEFAULT_USER;
+    const { chosenTable } = this;
+    if (chosenTable === undefined || databaseNumber(chosenTable) !== undefined) return DEFAULT_USER;
     // The default user must not escape its ACL rules by selecting a table that shares its password.
     const isRestricted =
-      this.users.all.has(DEFAULT_USER) && this.passwordSource(currentTable)?.tableId === DEFAULT_TABLE_ID;
-    return isRestricted ? DEFAULT_USER : currentTable.name;
+      this.users.all.has(DEFAULT_USER) && this.passwordSource(chosenTable)?.tableId === DEFAULT_TABLE_ID;
+    return isRestricted ? DEFAULT_USER : chosenTable.name;
   }
 
   /** The database number, or the table id for a named table. */
   get databaseId(): number {
-    return this.selectedDatabase ?? this.currentTable?.tableId ?? 0;
+    return this.selectedDatabase ?? this.chosenTable?.tableId ?? 0;
   }
 
   /**
@@ -179,12 +186,13 @@ export class ClientContext implements ClientContextView {
    * was selected.
    */
   get mayUseSelectedTable(): boolean {
-    const { currentTable } = this;
-    return this.aclUserName === undefined || currentTable === undefined || this.mayUse(currentTable);
+    const { chosenTable } = this;
+    return this.aclUserName === undefined || chosenTable === undefined || this.mayUse(chosenTable);
   }
 
   get noTableError(): Reply {
     if (this.selectFailed) return NOT_SELECTED;
+    if (this.selected?.restoreId !== undefined) return RESTORING;
     return this.tableId === DEFAULT_TABLE_ID ? STARTING : TABLE_DROPPED;
   }
 
@@ -249,7 +257,7 @@ export class ClientContext implements ClientContextView {
     this.unlockedTableIds.clear();
     this.defaultPassword = undefined;
     this.onPermissionsChanged();
-    if (this.currentTable !== undefined && this.mayUse(this.currentTable)) return OK;
+    if (this.chosenTable !== undefined && this.mayUse(this.chosenTable)) return OK;
     const topology = this.deps.topology();
     const firstTable = tables?.map((table) => topology.table(table)).find((table) => table !== undefined);
     if (firstTable !== undefined || tables === undefined)

@@ -14,6 +14,7 @@
  * because it then lets requests continue.
  */
 
+import { RESTORING } from '../../bulk-load/state-machine.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandSpec, LocalCommand } from '../../commands/core/command-spec.js';
@@ -326,6 +327,7 @@ function runWithDatabase(
   respond: ReplyCallback,
 ): CheckResult {
   const { transaction, context, port } = client;
+  if (!('kind' in found) && found.restoreId !== undefined) return RESTORING;
   const ownTable = effectiveTable(client);
   if (request.spec.transactionRole === 'select' && !('kind' in found))
     return transaction.select(request, found);

@@ -81,7 +81,9 @@ export class SizeLimits {
     const { topology } = this.node.publishedTopology();
     const limited = this.isClosed
       ? []
-      : topology.tables.filter((table) => table.sizeLimitBytes !== undefined);
+      : topology.tables.filter(
+          (table) => table.sizeLimitBytes !== undefined && table.restoreId === undefined,
+        );
     const limitedIds = new Set(limited.map(({ tableId }) => tableId));
     for (const [tableId, table] of this.tables) {
       if (limitedIds.has(tableId)) continue;

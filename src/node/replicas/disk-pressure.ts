@@ -75,8 +75,10 @@ export class DiskPressure {
     if (space >= DISK_CRITICAL) return true;
     // A `'step'` body is an internal command, such as a phase of a cross-slot transaction. Reject only the
     // `lock` command that begins such a transaction. Its later commands must succeed so that the transaction
-    // can finish.
-    return body.kind === 'step' ? body.command.kind === 'lock' : body.commands.some(mayNeedSpace);
+    // can finish. A restore may not add keys either.
+    if (body.kind !== 'step') return body.commands.some(mayNeedSpace);
+    const { command } = body;
+    return command.kind === 'lock' || (command.kind === 'load' && command.step === 'put');
   }
 
   /**

@@ -28,6 +28,8 @@
  * source keeps until the topology drops it.
  */
 
+import { FENCE_RECORD } from '../../bulk-load/fence.js';
+import { isCodeRecord } from '../../bulk-load/steps.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import { encodeSplitPointer, type StoredState } from '../../slot/checkpoint/stored-states.js';
 import type { RangeMappedEngine, RangeMapping } from '../../slot/engine/range-mapped-engine.js';
@@ -229,13 +231,11 @@ function deleteStateRows(slot: NodeSlot, meta: StateMeta): readonly EngineWrite[
 
 /**
  * Returns whether both halves of a split get this internal record. They share functions, scripts, index
- * definitions, and the offset that prevents the reuse of generation numbers (the ids under which the pages of large values are
- * stored).
+ * definitions, the fence of a restore, and the offset that prevents the reuse of generation numbers (the ids under
+ * which the pages of large values are stored).
  */
 function isCopiedToBothHalves(name: string): boolean {
-  return (
-    name === 'functions' || name.startsWith('script/') || name === GENERATION_OFFSET || name === INDEX_RECORD
-  );
+  return isCodeRecord(name) || name === FENCE_RECORD || name === GENERATION_OFFSET || name === INDEX_RECORD;
 }
 
 function statePartsOf(engine: RangeMappedEngine, { state }: NodeSlot): readonly RangeMapping[] {

@@ -37,6 +37,7 @@ export interface Risk {
     | 'disconnected'
     | 'stalled'
     | 'open-table'
+    | 'restoring'
     | 'certificate';
   readonly text: string;
 }

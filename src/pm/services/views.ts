@@ -78,6 +78,7 @@ export function tableView(table: TableInfo): AdminTable {
     passwordProtected: table.passwordHash !== undefined,
     olderPasswordValid: table.olderPasswordHash !== undefined,
     sharesPassword: table.sharesPassword ?? false,
+    restoring: table.restoreId !== undefined,
     byRange: isByRange(table),
     sizeLimitBytes: table.sizeLimitBytes ?? 0,
     evictionPolicy: evictionPolicyOf(table),

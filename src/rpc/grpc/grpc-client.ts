@@ -5,6 +5,7 @@
  */
 import {
   type ChannelCredentials,
+  type ChannelOptions,
   Client,
   type ClientDuplexStream,
   Metadata,
@@ -40,6 +41,7 @@ export class GrpcClient {
     private readonly service: ServiceDefinition,
     private readonly address: string,
     private readonly security: CallerSecurity,
+    private readonly channelOptions: ChannelOptions = {},
   ) {
     this.channel = this.connect();
   }
@@ -115,7 +117,10 @@ export class GrpcClient {
   private connect(): GrpcClient['channel'] {
     const { address, security } = this;
     const credentials = withoutAddressAsServerName(security.channelCredentials);
-    const client = new Client(grpcTarget(address), credentials, CHANNEL_OPTIONS);
+    const client = new Client(grpcTarget(address), credentials, {
+      ...CHANNEL_OPTIONS,
+      ...this.channelOptions,
+    });
     return { client, credentials: security.channelCredentials };
   }
 

@@ -1,10 +1,11 @@
 /**
  * A node's gRPC server on the peer port. It hosts the peer service and the health service (`grpc.health.v1`),
- * and optionally the topology, address, backup, consistency, storage and reflection services.
+ * and optionally the topology, address, backup, load, consistency, storage and reflection services.
  *
  * Listening on an address other than loopback requires a cluster token or mutual TLS
  * (`rpc/security/credentials.ts`). The health service does not check the token.
  */
+
 import { Server } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
@@ -19,6 +20,7 @@ import { endpointOptions } from '../transport/limits.js';
 import { type ExchangeHandler, serveAddresses } from './address-service.js';
 import { backupHandlers, backupService, type SlotReader } from './backup-service.js';
 import { type ContinuePass, consistencyHandlers, consistencyService } from './consistency-service.js';
+import { type LoadHandler, loadHandlers, loadService } from './restore-service.js';
 import { type StorageMaintenance, storageHandlers, storageService } from './storage-service.js';
 import { topologyHandlers, topologyService } from './topology-service.js';
 
@@ -43,6 +45,8 @@ export interface PeerServerOptions {
   /** Called when a backup contacts this node. */
   readonly onBackup?: () => Promise<void>;
   readonly onBackupCompleted?: (throughMs: number) => Promise<void>;
+  /** Serves `talus restore --table`. */
+  readonly load?: LoadHandler;
   /** Runs a consistency check on a slot that this node leads, for `talus verify`. */
   readonly continuePass?: ContinuePass;
   /** Serves `talus compact` and `talus table limit`. */
@@ -76,6 +80,7 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
   const { slots, onBackup = async () => {}, topology, followPm, beginManager } = options;
   if (slots !== undefined)
     server.addService(backupService(), backupHandlers(security, slots, onBackup, options.onBackupCompleted));
+  if (options.load !== undefined) server.addService(loadService(), loadHandlers(security, options.load));
   if (options.continuePass !== undefined)
     server.addService(consistencyService(), consistencyHandlers(security, options.continuePass));
   if (options.storage !== undefined)

@@ -112,11 +112,14 @@ export class EarlyApply {
     batch.afterWrite.push(() => this.onWritten(entries));
   }
 
-  /** Membership changes and two-phase commit are synchronous, because other nodes act on their results. */
+  /** Membership changes, two-phase commit and restores are synchronous, because others act on their results. */
   private needsQuorum(entry: BinlogEntry): boolean {
     if (entry.kind === 'configuration') return true;
     const writes = this.deps.requests.writesOf(entry) ?? [];
-    return writes.some(({ request: { body } }) => body.kind === 'step' && isTwoPhaseCommitStep(body.command));
+    return writes.some(
+      ({ request: { body } }) =>
+        body.kind === 'step' && (isTwoPhaseCommitStep(body.command) || body.command.kind === 'load'),
+    );
   }
 
   /**

@@ -26,18 +26,19 @@
  *   evict    onlyVolatile key ...                  (feature level 7 and later)
  *   search   message                               (feature level 7 and later)
  *   index    message                               (feature level 7 and later)
+ *   load     step restoreId keys value ...         (feature level 8 and later)
  *
  * - A `row` is a storage engine key without the prefix that identifies the replica's data. A `readVersion` is
  *   a token with which a leader can tell whether keys have changed since a read. A `writeSet` is a
  *   transaction's encoded changes to one slot. An `interval` is the range of keys that a slot owns.
  * - An absent `txnId` is encoded as an empty argument.
  * - The options of `lock` are 1 if it waits and 0 otherwise. If the last n keys are shared, `:n` follows.
- * - In `seen`, the rows and the keys are length-prefixed lists.
+ * - In `seen`, the rows and the keys are length-prefixed lists, as are the keys in `load`.
  * - In `names`, `from` is either a decimal number, or `=` followed by a key name.
  * - Intervals, slots and numbers are encoded as in `slot/model/range-records.ts`.
  *
  * Earlier releases use the same encoding, except for `see`, `seen`, `names`, `quiet`, `transact`,
- * `digest`, `evict`, `search` and `index`.
+ * `digest`, `evict`, `search`, `index` and `load`.
  */
 
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
@@ -48,6 +49,7 @@ import {
   keysOfInternalCommand,
   type LockCommand,
   type ParticipantWriteSet,
+  parseLoadStep,
   type ReadSet,
 } from './internal-commands.js';
 import { decodeArgv, encodeArgv } from './list-codec.js';
@@ -104,6 +106,10 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
     case 'search':
     case 'index':
       return [encodeName(command.kind), command.message];
+    case 'load': {
+      const args = [latin1(command.step), own.encodeNumber(command.restoreId), encodeList(command.keys)];
+      return [encodeName('load'), ...args, ...command.values];
+    }
     case 'transact':
       return [encodeName('transact'), Buffer.from(JSON.stringify(command.txn))];
     case 'digest': {
@@ -148,6 +154,7 @@ export function decodeInternalCommand(argv: Argv): InternalCommand {
 const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new Map(
   Object.entries({
     lock: decodeLockCommand,
+    load: decodeLoadCommand,
     rows: (input): InternalCommand => {
       const [txnId, rows] = [input.optionalTxnId(), input.remaining()];
       return rows.length === 0 ? { kind: 'confirm', txnId } : { kind: 'readRows', txnId, rows };
@@ -227,6 +234,12 @@ function decodeLockCommand(input: ArgReader): InternalCommand {
     ...{ kind: 'lock', txnId, waits: options[1] === '1' },
     ...{ exclusive: keys.slice(0, exclusive), shared: keys.slice(exclusive) },
   };
+}
+
+function decodeLoadCommand(input: ArgReader): InternalCommand {
+  const step = parseLoadStep(input.text());
+  const restoreId = own.decodeNumber(input.next());
+  return { kind: 'load', step, restoreId, keys: input.list(), values: input.remaining() };
 }
 
 export function encodeParticipantWriteSets(participants: readonly ParticipantWriteSet[]): Argv {

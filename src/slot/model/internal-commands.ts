@@ -2,7 +2,7 @@
  * Internal commands: the requests that a slot executes, and in most cases logs, in addition to client
  * commands. They implement cross-slot transactions (docs/internals/transactions.md), splits and merges
  * (docs/internals/architecture.md), transactions on the placement manager's metadata, the consistency
- * check, eviction, and secondary indexes.
+ * check, eviction, secondary indexes, and table restores.
  *
  * A key's *record* holds its type, its expiry and, if it is small, its value. A large value is stored in
  * separate *pages*. A *row* is a record or a page as the storage engine stores it. A key's *position* is its
@@ -20,7 +20,7 @@
 
 import type { RowCursor } from '../../cluster/consistency.js';
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
-import { ByteReader } from '../../util/bytes.js';
+import { ByteReader, FormatError } from '../../util/bytes.js';
 import { toKeyName } from './key-encoding.js';
 import type { KeyLockSet, LockMode } from './lock-table.js';
 import type { Interval } from './position.js';
@@ -33,7 +33,8 @@ export type InternalCommand =
   | MetadataCommand
   | DigestCommand
   | EvictCommand
-  | IndexCommand;
+  | IndexCommand
+  | LoadCommand;
 
 /**
  * The commands of a cross-slot transaction. `txnId` starts with the Raft group id of the transaction's
@@ -202,6 +203,33 @@ export interface IndexCommand {
   readonly message: Buffer;
 }
 
+/**
+ * The steps with which a restore fills a slot (`bulk-load/steps.ts`):
+ *
+ * - `inspect` summarizes the slot.
+ * - `fence` closes the slot to clients if it is empty, and `reset` closes and empties it.
+ * - `open` starts the load. Its value, if any, is an index record.
+ * - `putCode` stores functions and scripts. Its values are the names and values of internal records.
+ * - `put` writes one piece of each key, and `compare` checks that the slot holds these pieces.
+ * - `release` opens the slot to clients.
+ */
+const LOAD_STEPS = ['inspect', 'fence', 'reset', 'open', 'putCode', 'put', 'compare', 'release'] as const;
+
+export interface LoadCommand {
+  readonly kind: 'load';
+  readonly step: (typeof LOAD_STEPS)[number];
+  /** A fencing token: a slot rejects ids below the highest that it has seen. */
+  readonly restoreId: number;
+  readonly keys: readonly Buffer[];
+  readonly values: readonly Buffer[];
+}
+
+export function parseLoadStep(name: string): LoadCommand['step'] {
+  const step = LOAD_STEPS.find((known) => known === name);
+  if (step === undefined) throw new FormatError(`unknown load step ${JSON.stringify(name)}`);
+  return step;
+}
+
 const EMPTY_WRITE_SET = Buffer.alloc(0);
 
 /** Returns the command that releases a transaction's locks in a slot without changing any key. */
@@ -220,6 +248,7 @@ export function keysOfInternalCommand(command: InternalCommand): readonly Buffer
     case 'readKeys':
     case 'copyPages':
     case 'evict':
+    case 'load':
       return command.keys;
     case 'compareKeys':
       return command.readSets.flatMap(({ keys }) => keys);
@@ -270,7 +299,9 @@ export function leavesTxnState({ kind }: InternalCommand): boolean {
 }
 
 /** Returns true if the command applies to all keys of the slot. */
-export function coversWholeSlot({ kind }: InternalCommand): boolean {
+export function coversWholeSlot(command: InternalCommand): boolean {
+  const { kind } = command;
+  if (kind === 'load') return command.keys.length === 0;
   return kind === 'listKeys' || kind === 'compareSlot' || kind === 'search' || kind === 'index';
 }
 

@@ -171,7 +171,10 @@ function localGenerationFor(
   return local;
 }
 
-function withLocalGeneration(record: KeyRecord, toLocal: (generation: Generation) => Generation): KeyRecord {
+export function withLocalGeneration(
+  record: KeyRecord,
+  toLocal: (generation: Generation) => Generation,
+): KeyRecord {
   const generation = generationOf(record);
   if (generation === undefined) return record;
   if (record.kind === 'string') {

@@ -28,9 +28,12 @@ export class KeyRanges {
 
   observe(topology: Topology | undefined): void {
     if (topology === undefined || topology.epoch === this.history.at(-1)?.epoch) return;
+    const knownIds = this.history.at(-1)?.tables.map(({ tableId }) => tableId) ?? [];
     this.history.push(topology);
     for (const table of topology.tables) {
-      if (table.starts !== undefined) continue;
+      // A restored table has `starts` from the beginning.
+      const isNewRestore = table.restoreId !== undefined && !knownIds.includes(table.tableId);
+      if (table.starts !== undefined && !isNewRestore) continue;
       for (const [slot, { groupId }] of table.groups.entries())
         if (!this.ranges.has(groupId)) this.ranges.set(groupId, intervalOf(table, slot));
     }
