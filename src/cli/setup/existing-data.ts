@@ -3,12 +3,13 @@
  * A new, empty node must never start on top of a restored backup or another node's files, and running under
  * `sudo` must not create a second cluster next to the user's own.
  */
-import { spawnSync } from 'node:child_process';
+
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { IDENTITY_FILE } from '../../node/identity/data-directory.js';
 import { shellQuote } from '../common/shell-quote.js';
 import { nodePaths } from '../config/node-directory.js';
+import { homeOf } from './service-account.js';
 
 /** Paths that exist only in the data directory of a node or a placement manager (PM). */
 const DATA_ENTRIES = [IDENTITY_FILE, join('engine', 'CURRENT'), 'binlog', join('metadata', 'CURRENT')];
@@ -62,7 +63,7 @@ export function rejectNodeDirectory(directory: string): void {
 export function rejectSudoUsersNode(newDirectory: string): void {
   const { SUDO_UID: uid } = process.env;
   if (uid === undefined || process.getuid?.() !== 0) return;
-  const home = spawnSync('getent', ['passwd', uid], { encoding: 'utf8' }).stdout?.split(':')[5];
+  const home = homeOf(uid);
   if (!home) return;
   const { directory, nodePem } = nodePaths(join(home, '.local', 'share', 'talus'));
   if (!existsSync(nodePem)) return;

@@ -1,5 +1,5 @@
 /**
- * Chooses the user and capabilities of a node's systemd service, and verifies them with a test run.
+ * Chooses the user and capabilities of a systemd service, and verifies them with a test run.
  *
  * The service runs as the user who created the node, without capabilities. Without capabilities, even root
  * cannot enter another user's private home directory, which is where nvm and local installs put Node.js and
@@ -30,19 +30,22 @@ const TEST_RUN_TIMEOUT_MS = 60_000;
 /**
  * Returns the least privileged account that can run the service. Throws if the service would fail to start.
  */
-export function chooseAccount(paths: NodePaths): ServiceAccount {
-  const { uid, gid } = existsSync(paths.nodePem) ? statSync(paths.nodePem) : ROOT;
+export function chooseAccount(
+  paths: NodePaths | undefined,
+  findProblem: (account: ServiceAccount) => string | undefined,
+): ServiceAccount {
+  const { uid, gid } = ownerOf(paths);
   const unprivileged = { ...ROOT, uid, gid };
-  if (tryRunAs(unprivileged, ['true']) !== undefined)
+  if (!canRunAs(unprivileged))
     return {
       ...unprivileged,
       notes: ['The unit was not tested, because setpriv cannot drop privileges on this system.'],
     };
-  let problem = findStartupProblem(unprivileged, paths);
+  let problem = findProgramProblem(unprivileged) ?? findProblem(unprivileged);
   if (problem === undefined) return unprivileged;
   const note = `The service retains the ${READ_ALL_FILES} capability, because its files are in another user's private directory.`;
   const withReadAccess = { ...unprivileged, readsAllFiles: true, notes: [note] };
-  if (uid === 0) problem = findStartupProblem(withReadAccess, paths);
+  if (uid === 0) problem = findProgramProblem(withReadAccess) ?? findProblem(withReadAccess);
   if (problem === undefined) return withReadAccess;
   const user = uid === 0 ? 'root with restricted privileges' : `the node's owner (uid ${uid})`;
   throw new Error(
@@ -50,10 +53,26 @@ export function chooseAccount(paths: NodePaths): ServiceAccount {
   );
 }
 
-function findStartupProblem(account: ServiceAccount, { directory }: NodePaths): string | undefined {
+/** Returns the user who created the node, or root if there is none. */
+export function ownerOf(paths: NodePaths | undefined): Pick<ServiceAccount, 'uid' | 'gid'> {
+  return paths !== undefined && existsSync(paths.nodePem) ? statSync(paths.nodePem) : ROOT;
+}
+
+export function homeOf(uid: number | string): string | undefined {
+  return spawnSync('getent', ['passwd', `${uid}`], { encoding: 'utf8' }).stdout?.split(':')[5];
+}
+
+export function canRunAs(account: ServiceAccount): boolean {
+  return tryRunAs(account, ['true']) === undefined;
+}
+
+function findProgramProblem(account: ServiceAccount): string | undefined {
   const failure = tryRunAs(account, [...TALUS_COMMAND, '--version']);
-  if (failure !== undefined)
-    return `cannot run ${TALUS_COMMAND.join(' ')} (${failure}): install Node.js and Talus where all users can read them, for example under /usr/local`;
+  if (failure === undefined) return undefined;
+  return `cannot run ${TALUS_COMMAND.join(' ')} (${failure}): install Node.js and Talus where all users can read them, for example under /usr/local`;
+}
+
+export function findDirectoryProblem(account: ServiceAccount, { directory }: NodePaths): string | undefined {
   let nearest = directory;
   while (!existsSync(nearest)) nearest = dirname(nearest);
   // Use Node.js to check access, because the shell's `test` assumes that root can access everything.
@@ -69,16 +88,19 @@ function findStartupProblem(account: ServiceAccount, { directory }: NodePaths): 
  * Runs the command with the service's privileges. Returns the reason if it fails, or undefined if it
  * succeeds.
  */
-function tryRunAs(
+export function tryRunAs(
   { uid, gid, readsAllFiles }: ServiceAccount,
   command: readonly string[],
+  variables: Readonly<Record<string, string>> = {},
 ): string | undefined {
   const capabilities = readsAllFiles ? '-all,+dac_read_search' : '-all';
   const identity = [`--reuid=${uid}`, `--regid=${gid}`, uid === 0 ? '--clear-groups' : '--init-groups'];
   // Capabilities are dropped at the first exec, so `env` comes before the command.
   const args = [...identity, `--bounding-set=${capabilities}`, '--inh-caps=-all', 'env', ...command];
-  const options = { cwd: '/', env: { PATH: process.env.PATH }, timeout: TEST_RUN_TIMEOUT_MS };
+  const options = { cwd: '/', env: { PATH: process.env.PATH, ...variables }, timeout: TEST_RUN_TIMEOUT_MS };
   const { status, stderr, error } = spawnSync('setpriv', args, { ...options, encoding: 'utf8' });
   if (status === 0) return undefined;
-  return error?.message ?? /^.*(Error|denied).*$/m.exec(stderr)?.[0].trim() ?? `exit code ${status}`;
+  if (error !== undefined) return error.message;
+  const line = stderr.match(/(?<=^talus: ).*/gm)?.at(-1) ?? /^.*(Error|denied).*$/m.exec(stderr)?.[0];
+  return line?.trim() ?? `exit code ${status}`;
 }

@@ -1,6 +1,6 @@
 /**
  * Writes the systemd unit for `talus init --service` and `talus join --service`. It does not enable the unit,
- * but prints the command to do so.
+ * but prints the command to do so. The units of scheduled backups (`backup-unit.ts`) use the same template.
  *
  * `planService` runs before the node is created, so a unit that cannot be written or started does not leave a
  * partially installed cluster behind.
@@ -13,28 +13,34 @@ import { shellQuote } from '../common/shell-quote.js';
 import type { NodePaths } from '../config/node-directory.js';
 import {
   chooseAccount,
+  findDirectoryProblem,
   READ_ALL_FILES,
   ROOT,
   type ServiceAccount,
   TALUS_COMMAND,
 } from './service-account.js';
 
-const UNIT_DIRECTORY = '/etc/systemd/system';
+export const UNIT_DIRECTORY = '/etc/systemd/system';
 
 /**
  * Returns the account that the service will run as. Throws if the unit cannot be written or would fail to
  * start.
  */
 export function planService(paths: NodePaths): ServiceAccount {
+  requireUnitDirectory('--service', sudoCommand(paths));
+  return chooseAccount(paths, (account) => findDirectoryProblem(account, paths));
+}
+
+/** Throws if units cannot be written. `asRoot` is the command to suggest to other users. */
+export function requireUnitDirectory(feature: string, asRoot: string): void {
   if (!existsSync(UNIT_DIRECTORY))
-    throw new Error(`--service requires systemd, but ${UNIT_DIRECTORY} does not exist; nothing was changed`);
+    throw new Error(`${feature} requires systemd, but ${UNIT_DIRECTORY} does not exist; nothing was changed`);
   try {
     accessSync(UNIT_DIRECTORY, constants.W_OK);
   } catch (error) {
     const problem = `cannot write to ${UNIT_DIRECTORY} (${(error as NodeJS.ErrnoException).code}); nothing was changed`;
-    throw new Error(process.getuid?.() === 0 ? problem : `${problem}. Run: ${sudoCommand(paths)}`);
+    throw new Error(process.getuid?.() === 0 ? problem : `${problem}. Run: ${asRoot}`);
   }
-  return chooseAccount(paths);
 }
 
 /**
@@ -52,14 +58,17 @@ function sudoCommand({ directory, nodePem }: NodePaths): string {
   return `sudo ${args.map(shellQuote).join(' ')}`;
 }
 
+export function readUnitTemplate(): string {
+  return readFileSync(join(packageRoot(), 'deploy', 'systemd', 'talus-node@.service'), 'utf8');
+}
+
 export async function installService(
   paths: NodePaths,
   nodeName: string,
   account: ServiceAccount,
 ): Promise<void> {
-  const template = readFileSync(join(packageRoot(), 'deploy', 'systemd', 'talus-node@.service'), 'utf8');
   const path = chooseUnitPath(UNIT_DIRECTORY, paths, nodeName);
-  await writeFile(path, renderUnit(template, paths, account), { mode: 0o644 });
+  await writeFile(path, renderUnit(readUnitTemplate(), paths, account), { mode: 0o644 });
   const lines = [
     `Wrote ${path}. To start the node now and at every boot, run:`,
     `  systemctl daemon-reload && systemctl enable --now ${basename(path, '.service')}`,
@@ -90,23 +99,40 @@ export function chooseUnitPath(directory: string, { configFile }: NodePaths, nod
  * directory.
  */
 export function renderUnit(template: string, { directory, configFile }: NodePaths, account = ROOT): string {
-  const command = [...TALUS_COMMAND, 'node', '--config', configFile];
+  const settings = {
+    Description: ['Description=Talus'],
+    StateDirectory: [`ReadWritePaths=${quotePath(directory)}`],
+    WorkingDirectory: [`WorkingDirectory=${escapeSpecifiers(directory)}`],
+    // The service may run several nodes, and its supervisor restarts a node that runs out of memory.
+    TasksMax: ['TasksMax=4096', 'OOMPolicy=continue'],
+  };
+  return renderService(template, { args: ['node', '--config', configFile], account, settings });
+}
+
+export interface Service {
+  /** The arguments of `talus`. */
+  readonly args: readonly string[];
+  /** The paths that the service uses, other than those in `args`. */
+  readonly paths?: readonly string[];
+  readonly account: ServiceAccount;
+  /** The lines that replace a setting of the template, by its key. */
+  readonly settings: Readonly<Record<string, readonly string[]>>;
+}
+
+export function renderService(template: string, { args, paths = [], account, settings }: Service): string {
+  const command = [...TALUS_COMMAND, ...args];
   const isRoot = account.uid === 0;
   // A private /tmp would hide these files from the service.
-  const usesTmp = command.some((path) => /^(\/var)?\/tmp\//.test(path));
-  const overrides: Readonly<Record<string, readonly string[]>> = {
-    Description: ['Description=Talus'],
+  const usesTmp = [...command, ...paths].some((path) => /^(\/var)?\/tmp\//.test(path));
+  const overrides: Service['settings'] = {
     ExecStart: [`ExecStart=${command.map(quoteExecArg).join(' ')}`],
     User: isRoot ? [] : [`User=${account.uid}`],
     Group: isRoot ? [] : [`Group=${account.gid}`],
-    StateDirectory: [`ReadWritePaths=${quotePath(directory)}`],
-    WorkingDirectory: [`WorkingDirectory=${escapeSpecifiers(directory)}`],
     CapabilityBoundingSet: [`CapabilityBoundingSet=${account.readsAllFiles ? READ_ALL_FILES : ''}`],
-    // The service may run several nodes, and its supervisor restarts a node that runs out of memory.
-    TasksMax: ['TasksMax=4096', 'OOMPolicy=continue'],
     // Talus or Node.js may be installed in a home directory.
     ProtectHome: ['ProtectHome=read-only'],
     ...(usesTmp && { PrivateTmp: ['PrivateTmp=no', 'ReadWritePaths=/tmp'] }),
+    ...settings,
   };
   const lines = template.split('\n').slice(template.split('\n').indexOf('[Unit]'));
   return `# Written by Talus.\n${lines.flatMap((line) => overrides[line.split('=')[0]!] ?? line).join('\n')}`;
@@ -118,7 +144,7 @@ function quoteExecArg(arg: string): string {
 }
 
 /** Quotes a path so that systemd parses it as a single value. */
-function quotePath(path: string): string {
+export function quotePath(path: string): string {
   return `"${escapeSpecifiers(path).replace(/["\\]/g, '\\$&')}"`;
 }
 
