@@ -1,7 +1,9 @@
 /**
  * The Overview page: cluster health, current load, the state of each node, and charts of the last hour.
  */
+
 import type { Chart, NodeRow, Overview } from '../src/pm/dashboard/wire.js';
+import { BackupPanel } from './backups.js';
 import { LineChart, Sparkline } from './chart.js';
 import { Meter, Operation, Panel, Table } from './parts.js';
 import { StoragePanel } from './storage.js';
@@ -63,6 +65,7 @@ export function OverviewPage({ overview, hour }: { readonly overview: Overview; 
         />
       </div>
       <StoragePanel nodes={nodes} />
+      {overview.backup && <BackupPanel backup={overview.backup} />}
     </>
   );
 }

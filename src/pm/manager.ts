@@ -17,13 +17,14 @@ import { findDatabaseTable } from '../cluster/databases.js';
 import { ADVISORY_RISKS_LEVEL } from '../cluster/features.js';
 import { desiredNodeIds } from '../cluster/group-members.js';
 import type { NodeInfo, NodeReport, Topology } from '../cluster/topology.js';
-import type { AdminCluster } from '../rpc/admin/admin-wire.js';
+import type { AdminCluster, BackupState } from '../rpc/admin/admin-wire.js';
 import { type Env, pause, type Timer } from '../runtime/env.js';
 import { invariant } from '../util/assert.js';
 import { Catalog, type CatalogOptions } from './catalog.js';
 import { divergenceRisks } from './consistency/mismatches.js';
 import { DefaultTableBootstrap } from './default-table-bootstrap.js';
 import { PmError } from './errors.js';
+import { backupRisks, backupState } from './health/backup-risks.js';
 import { HealthView } from './health/health-view.js';
 import { networkRisks } from './health/network-risks.js';
 import { placementRisks } from './health/placement-risks.js';
@@ -240,6 +241,10 @@ export class Manager {
     return this.options.leadingAddress?.();
   }
 
+  backupState(): BackupState {
+    return backupState(this.nodeRegistry.backup, this.options.env.wallMs());
+  }
+
   /** Returns the risks to show to operators, the most severe first. */
   risks(): readonly Risk[] {
     const { notice } = this.foreignClusterGuard;
@@ -257,6 +262,7 @@ export class Manager {
       return [...pmRisks, { kind: 'unreachable-pm', text }];
     }
     const health = new HealthView(this.nodeRegistry);
+    const nowMs = this.options.env.wallMs();
     return [
       ...pmRisks,
       ...rollbackRisks(state, this.nodeRegistry),
@@ -267,9 +273,13 @@ export class Manager {
       ...this.stalledOperations.risks(),
       ...restoreRisks(state),
       ...(clusterFeatureLevel(state) >= ADVISORY_RISKS_LEVEL
-        ? [...openTableRisks(state), ...placementRisks(state, health)]
+        ? [
+            ...openTableRisks(state),
+            ...placementRisks(state, health),
+            ...backupRisks(this.nodeRegistry.backup, nowMs),
+          ]
         : []),
-      ...expiringCertificateRisks(state, this.nodeRegistry, this.options.env.wallMs()),
+      ...expiringCertificateRisks(state, this.nodeRegistry, nowMs),
     ];
   }
 

@@ -46,7 +46,15 @@ test('the table and status commands work against a PM process from its start to 
     const now = JSON.parse(stdout) as StatusDocument;
     return now.tables[0]?.slots.every((slot) => slot.leaderNodeId > 0) && now;
   });
-  assert.deepEqual(Object.keys(status), ['clusterId', 'epoch', 'nodes', 'tables', 'risks', 'pmVersion']);
+  assert.deepEqual(Object.keys(status), [
+    'clusterId',
+    'epoch',
+    'nodes',
+    'tables',
+    'risks',
+    'pmVersion',
+    'backup',
+  ]);
   const [node] = status.nodes;
   for (const key of [
     'nodeId',

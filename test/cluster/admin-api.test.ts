@@ -49,6 +49,7 @@ test('reflection lists the services and their methods', async () => {
 test('GetCluster, ListTables and CreateTable can be called without proto files', async () => {
   const clusterInfo = await call(ADMIN, 'GetCluster');
   assert.deepEqual(Object.keys(clusterInfo).sort(), [
+    'backup',
     'clusterId',
     'epoch',
     'leaderAddress',

@@ -51,8 +51,8 @@ async function runChecks(options: Readonly<Record<string, unknown>>): Promise<vo
 }
 
 function clusterFindings({ risks = [] }: AdminCluster): readonly Finding[] {
-  // These are only warnings, because they may be intentional.
-  const warningKinds = ['few-machines', 'few-zones', 'colocated', 'open-table'];
+  // These are only warnings, because they may be intentional, or cannot be undone.
+  const warningKinds = ['few-machines', 'few-zones', 'colocated', 'open-table', 'backup-gap'];
   const atRisk = risks.map(
     ({ kind, text }): Finding => ({
       kind: warningKinds.includes(kind) ? 'look' : 'bad',

@@ -4,6 +4,7 @@
  */
 
 import type { Command } from 'commander';
+import { formatGap, formatSpan } from '../../cluster/backup-health.js';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type {
   AdminCluster,
@@ -59,6 +60,7 @@ export function statusJson(cluster: AdminCluster): object {
     tables: cluster.tables.map((table) => ({ ...tableJson(table), slots: table.slotList.map(slotJson) })),
     risks: (cluster.risks ?? []).map(({ kind, text }) => ({ kind, text })),
     pmVersion: cluster.pmVersion ?? '',
+    backup: cluster.backup?.throughMs ? cluster.backup : null,
   };
 }
 
@@ -212,10 +214,21 @@ export function formatStatus(cluster: AdminCluster): string {
   );
   return [
     ...riskSection,
-    header,
+    [header, ...backupLines(cluster)].join('\n'),
     nodes,
     ...cluster.tables.map((table) => formatTableStatus(table, cluster.nodes)),
   ].join('\n\n');
+}
+
+function backupLines({ backup }: AdminCluster): readonly string[] {
+  if (!backup) return [];
+  const { throughMs, ageMs, intervalMs, gaps } = backup;
+  if (throughMs === 0) return ['backup  none recorded'];
+  const schedule = intervalMs === 0 ? '' : `  every ${formatSpan(intervalMs)}`;
+  return [
+    `backup  newest restore point ${new Date(throughMs).toISOString()} (${formatSpan(ageMs)} ago)${schedule}`,
+    ...gaps.map((gap) => `  gap: ${formatGap(gap)}`),
+  ];
 }
 
 function formatTableStatus(table: AdminTable, nodes: readonly AdminNode[]): string {

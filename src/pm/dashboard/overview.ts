@@ -52,6 +52,7 @@ export function buildOverview(
     atMs: now.wallMs,
     clusterId: state.cluster.clusterId,
     risks: [...manager.risks(), ...lowDiskRisks(state.nodes, reports), ...clusterErrorRisks(history, now)],
+    backup: manager.backupState(),
     now: summarizeReports([...reports.values()]),
     nodes: nodeViews(state, manager.nodeRegistry)
       .map((node) => nodeRow(node, reports.get(node.nodeId)))

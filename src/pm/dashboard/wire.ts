@@ -3,6 +3,7 @@
  * Views also pass between PMs, which may run different releases, so property names must stay stable. User
  * data such as keys and command arguments is encoded as Latin-1, one character per byte.
  */
+import type { BackupGap } from '../../cluster/backup-health.js';
 
 export interface SessionView {
   /** True if the user must log in with the cluster token before the dashboard shows anything. */
@@ -27,11 +28,22 @@ export interface Overview {
   readonly clusterId: string;
   /** Health warnings, most severe first. Empty if the cluster is healthy. */
   readonly risks: readonly { readonly kind: string; readonly text: string }[];
+  /** Absent if the PM leader runs a release before 0.3. */
+  readonly backup?: BackupView;
   readonly now: ClusterLoad;
   readonly nodes: readonly NodeRow[];
   readonly tables: readonly TableRow[];
   readonly operations: readonly OperationRow[];
   readonly chart: Chart;
+}
+
+export interface BackupView {
+  /** The newest restore point, or 0 if none is known. */
+  readonly throughMs: number;
+  readonly ageMs: number;
+  /** 0 after a single backup. */
+  readonly intervalMs: number;
+  readonly gaps: readonly BackupGap[];
 }
 
 export interface ClusterLoad {

@@ -38,6 +38,8 @@ export interface Risk {
     | 'stalled'
     | 'open-table'
     | 'restoring'
+    | 'backup-late'
+    | 'backup-gap'
     | 'certificate';
   readonly text: string;
 }

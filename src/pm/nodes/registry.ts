@@ -9,6 +9,7 @@
  */
 
 import type { Activity } from '../../cluster/activity.js';
+import type { BackupReport } from '../../cluster/backup-health.js';
 import type { Mismatch } from '../../cluster/consistency.js';
 import type {
   CorruptMember,
@@ -73,6 +74,8 @@ export class NodeRegistry {
   ownRollbackWarning: (nodeId: number) => string = () => '';
   /** Increases whenever a session opens, or a node reports changed replicas, corruption or load. */
   changeCount = 0;
+  /** The newest report that any node has received from a backup. */
+  backup: BackupReport | undefined;
   private readonly sustainedLoads = new SustainedLoads();
   private readonly nodes = new Map<number, KnownNode>();
   /**
@@ -92,6 +95,10 @@ export class NodeRegistry {
     this.loads.record(nowMs, activity);
     this.sustainedLoads.record(nowMs, activity);
     this.utilization.record(nowMs, nodeId, activity);
+  }
+
+  noteBackup(report: BackupReport): void {
+    if (report.receivedMs > (this.backup?.receivedMs ?? 0)) this.backup = report;
   }
 
   loadOf(groupId: number): number {

@@ -36,6 +36,7 @@ function describeCluster(manager: Manager, slotsMax: number): AdminCluster {
     ...clusterView(manager.state(), nodeRegistry, manager.risks(), slotsMax, autoSplitter),
     ...{ pmVersion: packageVersion(), settling: manager.isAwaitingReports },
     leaderAddress: manager.leadingAddress ?? '',
+    backup: manager.backupState(),
   };
 }
 

@@ -8,8 +8,10 @@
  * limited. While the stream is blocked, only the latest topology is kept for later, and leadership transfer
  * requests and notices are dropped.
  */
+
 import type { ServerDuplexStream, UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
+import type { BackupReport } from '../../cluster/backup-health.js';
 import { FIRST_LEVEL } from '../../cluster/features.js';
 import type { Topology, TransferOrder } from '../../cluster/topology.js';
 import {
@@ -124,6 +126,8 @@ class StreamSession implements NodeSession {
   private lastSentTopology: Topology | undefined;
   private acceptsDeltas = false;
   private lastSentLeaderless = false;
+  /** The `receivedMs` of the newest backup report that the node is known to have. */
+  private backupReceivedMs = 0;
   /** True while the stream's write buffer is full. */
   private blocked = false;
   private readonly replicas = new ReportDeltaDecoder();
@@ -174,6 +178,19 @@ class StreamSession implements NodeSession {
     }
     if (message.report?.activity) this.options.onActivity(this.nodeId, message.report.activity);
     this.sendStatus();
+    if (this.attached) this.exchangeBackup(message.backup);
+  }
+
+  private exchangeBackup(received: BackupReport | undefined): void {
+    const { nodeRegistry } = this.options.manager;
+    if (received) {
+      nodeRegistry.noteBackup(received);
+      this.backupReceivedMs = received.receivedMs;
+    }
+    const { backup } = nodeRegistry;
+    if (this.blocked || backup === undefined || backup.receivedMs <= this.backupReceivedMs) return;
+    this.backupReceivedMs = backup.receivedMs;
+    this.write({ backup });
   }
 
   private sendStatus(): void {

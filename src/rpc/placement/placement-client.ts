@@ -11,8 +11,10 @@
  * Reports are coalesced. At most one is in flight, and only the latest of those submitted in the meantime is
  * sent, as a delta.
  */
+
 import { type ClientDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
+import type { BackupReport } from '../../cluster/backup-health.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import type { TableLimitChange } from '../../cluster/table-limit.js';
 import type {
@@ -87,6 +89,8 @@ export interface PlacementClientOptions {
   readonly respTlsFingerprint?: () => string | undefined;
   /** Returns a warning for operators if this node's disk was rolled back, and an empty string otherwise. */
   readonly rollbackWarning?: () => string;
+  /** The node's newest backup report, and the receiver of those that PM passes on. */
+  readonly backups?: { readonly report: BackupReport | undefined; adopt(report: BackupReport): unknown };
 }
 
 type Session = ClientDuplexStream<SessionRequest, SessionResponse>;
@@ -128,6 +132,8 @@ export class GrpcPlacementClient implements PlacementClient {
   private timer: Timer | undefined;
   private pendingReport: NodeReport | undefined;
   private isReportInFlight = false;
+  /** The last backup report that was exchanged in this session. */
+  private sharedBackup: BackupReport | undefined;
   private reported = new ReportDeltaEncoder();
   /** The latest topology received in this session. */
   private topology: Topology | undefined;
@@ -284,6 +290,7 @@ export class GrpcPlacementClient implements PlacementClient {
     this.session = session;
     this.isReportInFlight = false;
     this.reported = new ReportDeltaEncoder();
+    this.sharedBackup = undefined;
     this.topology = undefined;
     const isCurrent = (): boolean => this.session === session;
     session.on('data', (message: SessionResponse) => {
@@ -317,6 +324,10 @@ export class GrpcPlacementClient implements PlacementClient {
       this.markSessionUp();
     }
     if (message.status) this.isLeaderless = message.status.leaderless;
+    if (message.backup) {
+      this.sharedBackup = message.backup;
+      this.options.backups?.adopt(message.backup);
+    }
     if (message.notice) this.handlers!.onNotice?.(message.notice.text);
     if (message.transfers) this.handlers!.onTransfers(message.transfers.orders);
   }
@@ -349,6 +360,9 @@ export class GrpcPlacementClient implements PlacementClient {
     if (!this.isUp || !session || !pendingReport || this.isReportInFlight) return;
     this.pendingReport = undefined;
     this.isReportInFlight = true;
+    const backup = this.options.backups?.report;
+    if (backup && backup !== this.sharedBackup) session.write({ backup });
+    this.sharedBackup = backup;
     const activity = this.options.activity?.();
     const { certificateEndsMs } = this.options.security;
     const respTlsFingerprint = this.options.respTlsFingerprint?.() ?? '';

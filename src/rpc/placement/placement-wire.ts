@@ -47,6 +47,7 @@ export const LEADER_ADDRESS_HEADER = 'leader-address';
 export interface SessionRequest {
   readonly hello?: proto.Hello;
   readonly report?: WireReport;
+  readonly backup?: proto.BackupReport;
 }
 
 export interface WireReport extends Omit<ReportDelta, 'replicas'> {
