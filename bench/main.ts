@@ -3,6 +3,7 @@ import { isUsageError, parseArgs } from './arguments.js';
 import { runDrops, runFailover } from './availability/failover.js';
 import { runIdle } from './availability/idle.js';
 import { runStability } from './availability/stability.js';
+import { runBackup } from './capacity/backup.js';
 import { runCapacity } from './capacity/capacity.js';
 import { runEviction } from './capacity/eviction.js';
 import { runRebalance } from './capacity/rebalance.js';
@@ -67,6 +68,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   eviction: [runEviction, 'size and hit rate of a table with a size limit, compared with Redis'],
   search: [runSearch, 'selective queries compared with reads, and the cost of indexing'],
   rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
+  backup: [runBackup, 'back up 10 GB under writes, through a split, a kill and an outage of the store'],
   soak: [runSoak, 'check that memory, file handles and disk usage stay flat for an hour'],
   'update-readme': [updateReadme, 'copy the tables in bench/out/ into bench/README.md'],
 };

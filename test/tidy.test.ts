@@ -82,7 +82,17 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'resp/decoder',
     'resp/reply',
   ],
-  backup: ['bulk-load', 'search/index/catalog', 'node', 'pm', 'rpc', 'slot', 'storage', 'cluster'],
+  backup: [
+    'scripting',
+    'bulk-load',
+    'search/index/catalog',
+    'node',
+    'pm',
+    'rpc',
+    'slot',
+    'storage',
+    'cluster',
+  ],
   cli: ['node', 'pm', 'join', 'rpc', 'resp', 'cluster', 'import-export', 'backup'],
 };
 /** Directories that all others may import. */
@@ -111,6 +121,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'process.ts',
     'admin',
     '.',
+    'backup',
     'disk',
     'clients',
     'peers',

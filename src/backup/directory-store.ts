@@ -5,7 +5,7 @@
 import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../util/sync-directory.js';
-import type { BackupStore } from './store.js';
+import type { BackupStore, ByteRange } from './store.js';
 
 const OWNER_ONLY = 0o600;
 const OWNER_ONLY_DIRECTORY = 0o700;
@@ -15,9 +15,9 @@ export class DirectoryStore implements BackupStore {
 
   async put(name: string, bytes: Buffer): Promise<void> {
     const path = join(this.directory, name);
-    const temporaryPath = `${path}.tmp`;
+    const temporaryPath = `${path}.${process.pid}.tmp`;
     try {
-      await mkdir(dirname(path), { recursive: true, mode: OWNER_ONLY_DIRECTORY });
+      await createDirectory(dirname(path));
       await writeAndSync(temporaryPath, bytes);
       await rename(temporaryPath, path);
       await syncDirectory(dirname(path));
@@ -27,22 +27,37 @@ export class DirectoryStore implements BackupStore {
     }
   }
 
-  async get(name: string): Promise<Buffer | undefined> {
-    return readFile(join(this.directory, name)).catch(ignoreMissing);
+  async get(name: string, range?: ByteRange): Promise<Buffer | undefined> {
+    const path = join(this.directory, name);
+    return (range === undefined ? readFile(path) : readRange(path, range)).catch(ignoreMissing);
   }
 
-  async list(prefix: string): Promise<readonly string[]> {
+  async list(prefix: string, after = ''): Promise<readonly string[]> {
     const directory = dirname(`${prefix}.`);
     const names = (await readdir(join(this.directory, directory)).catch(ignoreMissing)) ?? [];
     return names
       .map((name) => (directory === '.' ? name : `${directory}/${name}`))
-      .filter((name) => name.startsWith(prefix))
+      .filter((name) => name.startsWith(prefix) && name > after)
       .sort();
   }
 
   async remove(name: string): Promise<void> {
     await rm(join(this.directory, name), { force: true });
   }
+}
+
+async function createDirectory(path: string): Promise<void> {
+  const first = await mkdir(path, { recursive: true, mode: OWNER_ONLY_DIRECTORY });
+  for (let created = path; first !== undefined && created.startsWith(first); created = dirname(created))
+    await syncDirectory(dirname(created));
+}
+
+async function readRange(path: string, { at, bytes }: ByteRange): Promise<Buffer> {
+  const file = await open(path, 'r');
+  const { buffer, bytesRead } = await file
+    .read(Buffer.allocUnsafe(bytes), 0, bytes, at)
+    .finally(() => file.close());
+  return buffer.subarray(0, bytesRead);
 }
 
 async function writeAndSync(path: string, bytes: Buffer): Promise<void> {

@@ -12,7 +12,7 @@ import type { BackupStore } from './store.js';
 
 const S3_URL = /^s3:\/\/([^/]+)(?:\/(.*))?$/;
 
-export function openBackupStore(location: string, env: Env): BackupStore {
+export function openBackupStore(location: string, env: Env, note?: (text: string) => void): BackupStore {
   if (!/^\w+:\/\//.test(location)) return new DirectoryStore(expandPath(location));
   const [, bucket, path = ''] = S3_URL.exec(location) ?? [];
   if (bucket === undefined)
@@ -24,9 +24,10 @@ export function openBackupStore(location: string, env: Env): BackupStore {
     {
       bucket,
       prefix: directory === '' ? '' : `${directory}/`,
-      endpoint: process.env.AWS_ENDPOINT_URL_S3 ?? process.env.AWS_ENDPOINT_URL,
+      endpoint: process.env.AWS_ENDPOINT_URL_S3 || process.env.AWS_ENDPOINT_URL || undefined,
     },
     new AwsCredentials(env),
     env,
+    note,
   );
 }

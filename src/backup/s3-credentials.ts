@@ -3,7 +3,7 @@
  *
  * Credentials come from the AWS SDK's default provider chain: profiles (static keys, assumed roles, SSO,
  * `credential_process`), a web identity, the container's role and the instance's role. The SDK reads
- * `process.env`. It is imported on first use, so a backup whose keys and region are in the environment never
+ * `process.env`. It is imported on first use, so a backup whose keys, region and endpoint are in the environment never
  * loads it. This file adds retries, and a cache that survives a short outage of the credentials service.
  */
 import { readFile } from 'node:fs/promises';
@@ -88,6 +88,16 @@ export async function resolveRegion(): Promise<string> {
   return AWS_REGION || AWS_DEFAULT_REGION || (await loadProfile())?.region || 'us-east-1';
 }
 
+/** Returns the profile's endpoint for S3, or else its endpoint for all services. */
+export async function resolveEndpoint(): Promise<string | undefined> {
+  const profile = await loadProfile();
+  const isIgnored =
+    process.env.AWS_IGNORE_CONFIGURED_ENDPOINT_URLS ?? profile?.ignore_configured_endpoint_urls;
+  if (profile === undefined || isIgnored?.toLowerCase() === 'true') return undefined;
+  const services = await loadProfile(`services.${profile.services}`);
+  return services?.['s3.endpoint_url'] || profile.endpoint_url || undefined;
+}
+
 function expiryMs({ expiration }: AwsKeys): number {
   return expiration?.getTime() || Number.POSITIVE_INFINITY;
 }
@@ -117,11 +127,11 @@ function profilePaths(): readonly [credentials: string, config: string] {
  * Rereads the profile files and passes their text to the SDK. The SDK would otherwise cache them forever, and
  * cannot decode the UTF-16 that PowerShell writes.
  */
-async function loadProfile(): Promise<Profile | undefined> {
+async function loadProfile(section = process.env.AWS_PROFILE || 'default'): Promise<Profile | undefined> {
   const { externalDataInterceptor, parseKnownFiles } = await import('@smithy/core/config');
   for (const path of profilePaths())
     externalDataInterceptor.interceptFile(path, await readFile(path).then(decodeText, () => ''));
-  return (await parseKnownFiles({}))[process.env.AWS_PROFILE || 'default'];
+  return (await parseKnownFiles({}))[section];
 }
 
 /** Reads a token file and trims it. The SDK would send the trailing newline as part of the token. */

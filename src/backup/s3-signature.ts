@@ -1,5 +1,6 @@
 /** AWS Signature Version 4 (SigV4) for S3 requests. */
 import { createHash, createHmac } from 'node:crypto';
+import type { ByteRange } from './store.js';
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'DELETE';
@@ -7,6 +8,7 @@ export interface S3Request {
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Buffer;
+  readonly range?: ByteRange | undefined;
 }
 
 export interface Credentials {

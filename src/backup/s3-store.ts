@@ -6,22 +6,27 @@
  * virtual-hosted-style URLs.
  */
 import { type Env, pause } from '../runtime/env.js';
-import { type AwsCredentials, resolveRegion } from './s3-credentials.js';
+import { exchange, type HttpResponse } from './http-exchange.js';
+import { type AwsCredentials, resolveEndpoint, resolveRegion } from './s3-credentials.js';
 import { type S3Request, signRequest } from './s3-signature.js';
-import type { BackupStore } from './store.js';
+import type { BackupStore, ByteRange } from './store.js';
 import { elementTexts } from './xml.js';
 
 export interface S3Settings {
   readonly bucket: string;
   /** Prepended to every object name. Either empty or ends with a slash. */
   readonly prefix: string;
-  /** A custom endpoint such as `http://host:port`, or undefined for AWS. */
+  /** A custom endpoint such as `http://host:port`, or undefined for the one that AWS's settings name. */
   readonly endpoint: string | undefined;
 }
 
+/** Applies until the server has accepted a request, so that a wrong address fails quickly. */
 const ATTEMPTS = 5;
+const OUTAGE_MS_MAX = 300_000;
 const RETRY_MS = 250;
-const REQUEST_TIMEOUT_MS = 120_000;
+const RETRY_MS_MAX = 4000;
+const PARTIAL_CONTENT = 206;
+const RANGE_NOT_SATISFIABLE = 416;
 const NOT_FOUND = 404;
 const SERVER_ERROR = 500;
 /** Error codes for credentials that have expired or were rotated. */
@@ -30,31 +35,35 @@ const CREDENTIALS_EXPIRED = /ExpiredToken|TokenRefreshRequired|InvalidToken|Inva
 const TRANSIENT = /^(?:408|429)\b|^\d+ (?:RequestTimeout|OperationAborted|SlowDown)\b/;
 
 export class S3Store implements BackupStore {
-  private region: Promise<string> | undefined;
+  private location: Promise<[region: string, endpoint: string | undefined]> | undefined;
+  private health: 'unknown' | 'up' | 'down' = 'unknown';
 
   constructor(
     private readonly settings: S3Settings,
     private readonly credentials: AwsCredentials,
     private readonly env: Pick<Env, 'after' | 'wallMs'>,
+    private readonly note: (text: string) => void = () => {},
   ) {}
 
   async put(name: string, body: Buffer): Promise<void> {
     await this.sendWithRetries({ method: 'PUT', key: this.settings.prefix + name, body });
   }
 
-  async get(name: string): Promise<Buffer | undefined> {
-    return this.sendWithRetries({ method: 'GET', key: this.settings.prefix + name });
+  async get(name: string, range?: ByteRange): Promise<Buffer | undefined> {
+    return this.sendWithRetries({ method: 'GET', key: this.settings.prefix + name, range });
   }
 
-  async list(prefix: string): Promise<readonly string[]> {
+  async list(prefix: string, after = ''): Promise<readonly string[]> {
     const names: string[] = [];
+    const start = after === '' ? {} : { 'start-after': this.settings.prefix + after };
     for (let token = ''; ; ) {
-      const continuation = token === '' ? {} : { 'continuation-token': token };
+      const continuation = token === '' ? start : { 'continuation-token': token };
       const query = { 'list-type': '2', prefix: this.settings.prefix + prefix, ...continuation };
       const page = (await this.sendWithRetries({ method: 'GET', key: '', query }))?.toString() ?? '';
       for (const key of elementTexts(page, 'Key')) names.push(key.slice(this.settings.prefix.length));
       const [next] = elementTexts(page, 'NextContinuationToken');
-      if (next === undefined) return names.sort();
+      // Some servers ignore `start-after`.
+      if (next === undefined) return names.filter((name) => name > after).sort();
       token = next;
     }
   }
@@ -68,9 +77,10 @@ export class S3Store implements BackupStore {
    * are idempotent, so they are safe to retry.
    */
   private async sendWithRetries(request: S3Request): Promise<Buffer | undefined> {
-    this.region ??= resolveRegion();
-    const region = await this.region;
-    const base = bucketUrl({ ...this.settings, region });
+    this.location ??= Promise.all([resolveRegion(), this.settings.endpoint ?? resolveEndpoint()]);
+    const [region, endpoint] = await this.location;
+    const base = bucketUrl({ ...this.settings, region, endpoint });
+    const deadlineMs = this.env.wallMs() + OUTAGE_MS_MAX;
     let hasReloadedKeys = false;
     for (let attempt = 1; ; attempt++) {
       const { status, body, reason } = await this.sendOnce(request, base, region);
@@ -79,13 +89,21 @@ export class S3Store implements BackupStore {
         this.credentials.invalidate();
         continue;
       }
-      if (status >= 200 && status < 300) return body;
+      if (body !== undefined) {
+        this.health = 'up';
+        return body;
+      }
       const isMissing = status === NOT_FOUND && !reason.includes('NoSuchBucket');
       if (isMissing && request.key !== '' && request.method !== 'PUT') return undefined;
       const isRetryable = status === 0 || status >= SERVER_ERROR || TRANSIENT.test(reason);
-      if (!isRetryable || attempt >= ATTEMPTS)
-        throw new Error(`${request.method} ${base.href}${request.key}: ${reason}`);
-      await pause(this.env, RETRY_MS * 2 ** attempt);
+      const failure = `${request.method} ${base.href}${request.key}: ${reason}`;
+      const hasTime = attempt < ATTEMPTS || (this.health !== 'unknown' && this.env.wallMs() < deadlineMs);
+      if (!isRetryable || !hasTime) throw new Error(failure);
+      if (attempt === ATTEMPTS && this.health === 'up') {
+        this.health = 'down';
+        this.note(`${failure}; retrying for up to ${OUTAGE_MS_MAX / 1000} seconds`);
+      }
+      await pause(this.env, Math.min(RETRY_MS * 2 ** attempt, RETRY_MS_MAX));
     }
   }
 
@@ -96,21 +114,18 @@ export class S3Store implements BackupStore {
   ): Promise<{ readonly status: number; readonly body?: Buffer; readonly reason: string }> {
     const keys = await this.credentials.keys();
     const { url, headers } = signRequest(request, base, { region, ...keys }, this.env.wallMs());
-    const { method, body } = request;
+    const { method, body, range } = request;
+    const partial = range && { range: `bytes=${range.at}-${range.at + range.bytes - 1}` };
     try {
-      const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
-      const response = await fetch(url, {
-        method,
-        headers,
-        signal,
-        ...(body && { body: new Uint8Array(body) }),
-      });
-      const bytes = Buffer.from(await response.arrayBuffer());
-      if (response.ok) return { status: response.status, body: bytes, reason: '' };
-      return { status: response.status, reason: explainFailure(response, bytes.toString(), region) };
+      const response = await exchange(method, url, { ...headers, ...partial }, body);
+      const { status } = response;
+      if (status === RANGE_NOT_SATISFIABLE) return { status, body: Buffer.alloc(0), reason: '' };
+      if (status >= 300) return { status, reason: explainFailure(response, region) };
+      const at = status === PARTIAL_CONTENT ? 0 : (range?.at ?? 0);
+      return { status, body: response.body.subarray(at, range && at + range.bytes), reason: '' };
     } catch (error) {
-      const { message, cause } = error as Error;
-      return { status: 0, reason: cause instanceof Error ? cause.message : message };
+      const { message, code } = error as NodeJS.ErrnoException;
+      return { status: 0, reason: message || String(code) };
     }
   }
 }
@@ -119,11 +134,11 @@ export class S3Store implements BackupStore {
  * Describes a failed response: the HTTP status, S3's error code and message, and the bucket's region if the
  * request was sent to a different one.
  */
-function explainFailure({ status, headers }: Response, xml: string, region: string): string {
+function explainFailure({ status, headers, body }: HttpResponse, region: string): string {
   const [code, message, namedRegion] = ['Code', 'Message', 'Region'].map(
-    (name) => elementTexts(xml, name)[0],
+    (name) => elementTexts(String(body), name)[0],
   );
-  const bucketRegion = headers.get('x-amz-bucket-region') ?? namedRegion ?? region;
+  const bucketRegion = headers['x-amz-bucket-region'] ?? namedRegion ?? region;
   const advice =
     bucketRegion === region
       ? ''

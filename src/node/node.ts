@@ -240,7 +240,7 @@ export class Node implements SessionDeps {
     const observers = withStateNotifications(observer, (slot) => node.onStateChanged(slot));
     const featureLevel = (): number => node.topologyView.featureLevel;
     const storage = await openStorage(runtime, settings, featureLevel, () => node.replicas.degraded);
-    const { engine, checkpointer, corruptionLog } = storage;
+    const { engine, checkpointer, corruptionLog, retiredLogs } = storage;
     const { binlog } = storage.recovery;
     const flushMessages = (): void => node.outbox?.flush();
     const scheduler = new RaftScheduler<Reply>(env, binlog, settings.tickMs, fatal, flushMessages);
@@ -274,6 +274,7 @@ export class Node implements SessionDeps {
       isDown: (nodeId) => nodeId !== node.nodeId && !node.isReachable(nodeId),
       announceBusy: (forMs) => node.sendHeartbeat(forMs),
       ...{ featureLevel, rollbackGuard, backupsNeedLog },
+      retiredLogs,
       engineRepair: runtime.engineRepair,
       clusterTime: (atMs) => node.clusterClock.timeAt(atMs),
       intervalOf: (groupId) => node.topologyView.intervalOf(groupId),

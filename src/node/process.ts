@@ -36,6 +36,8 @@ import { ActivityReader } from './admin/activity.js';
 import { diskStats } from './admin/disk-stats.js';
 import { startNodeHttp } from './admin/http.js';
 import { createNodeServices } from './admin/node-services.js';
+import { describeNode } from './backup/description.js';
+import { createBackupReader } from './backup/log-server.js';
 import { withProtectedMode } from './clients/auth/protected-mode.js';
 import { type ClientTls, fingerprintOf, startClientTls } from './clients/auth/tls.js';
 import { FailoverAnnouncer } from './clients/sentinel/failover-announcer.js';
@@ -75,7 +77,6 @@ import { measureSlots } from './disk/measure-slots.js';
 import { loadOrCreateRegistrationKey } from './identity/json-files.js';
 import { type Identity, Node } from './node.js';
 import { Presence } from './presence.js';
-import { createBackupReader } from './replicas/backup-reader.js';
 import { createLoadHandler } from './replicas/load-handler.js';
 import type { NodeRuntime } from './runtime.js';
 import { requirePorts, requireUnlockedEngine } from './startup-checks.js';
@@ -445,7 +446,6 @@ class NodeProcess {
     this.transport = transport;
     // Peers connect while the node is still being opened, so `this.node` may be unset.
     const topology = (): Topology | undefined => (this.node as Node | undefined)?.publishedTopology().known;
-    const slots = createBackupReader(() => this.node as Node | undefined);
     const followPm = (address: string, epoch: number): void => this.placement?.follow(address, epoch);
     const initializeManager = config.manager
       ? (newer: Topology): Promise<void> => this.node.initializeManager(newer)
@@ -462,9 +462,12 @@ class NodeProcess {
     const handlers = {
       transport,
       topology,
-      slots,
-      onBackup: () => this.backups.onBackup(),
-      onBackupCompleted: (throughMs: number) => this.backups.onBackupCompleted(throughMs),
+      backups: {
+        reader: createBackupReader(() => this.node as Node | undefined),
+        describe: () => describeNode(config),
+        onBackup: () => this.backups.onBackup(),
+        onBackupCompleted: (throughMs: number) => this.backups.onBackupCompleted(throughMs),
+      },
       followPm,
       beginManager: initializeManager,
       continuePass,

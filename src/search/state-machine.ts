@@ -12,7 +12,9 @@ import { decodeMessage, type IndexRead, type SlotAnswer, type SlotInfo, toReply 
 import { SlotSearch } from './query/slot-search.js';
 import { StoredPostings, TIMEOUT_MS_MAX } from './query/sources.js';
 
-export function withSearch<Machine extends StateMachine<Reply>>(machine: Machine): Machine {
+export function withSearch<Machine extends StateMachine<Reply>>(
+  machine: Machine,
+): Machine & Pick<StateMachine<Reply>, 'indexer'> {
   const readInternal: StateMachine<Reply>['readInternal'] = (view, command) =>
     command.kind === 'search' ? read(view, command.message) : machine.readInternal(view, command);
   return { ...machine, readInternal, indexer };

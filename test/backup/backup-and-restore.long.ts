@@ -31,6 +31,7 @@ test('a backup taken under load is restored completely, with no partial transact
   let first: readonly number[] = [];
   let last: readonly number[] = [];
   let momentMs = 0;
+  let packs: string[] = [];
   try {
     const bank = await Bank.open(
       [1, 2, 3].map((node) => cluster.respPort(node)),
@@ -44,6 +45,7 @@ test('a backup taken under load is restored completely, with no partial transact
     ]);
     first = bank.acknowledged;
     await backUp();
+    packs = await readdir(join(backupPath, 'packs'));
     momentMs = Date.now();
     // The slots' clocks may differ slightly from the test's clock.
     await new Promise((resolve) => setTimeout(resolve, 100));
@@ -79,8 +81,7 @@ test('a backup taken under load is restored completely, with no partial transact
   } finally {
     await cluster.stop();
   }
-  const packs = await readdir(join(backupPath, 'packs'));
-  assert.equal(packs.length, 3, 'the second backup contains only new data, and the third the new slots');
+  assert.deepEqual(await readdir(join(backupPath, 'packs')), packs, 'only the first backup takes snapshots');
   await withRestoredCluster(backupPath, join(directory, 'newest'), [], async (client) => {
     await checkBank(client, last);
     const [word, gone] = await sendWithRetries(client, realEnv, [

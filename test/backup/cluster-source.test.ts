@@ -7,9 +7,10 @@ import { EventEmitter, once } from 'node:events';
 import test from 'node:test';
 import { promisify } from 'node:util';
 import { Server } from '@grpc/grpc-js';
-import { ClusterSource } from '../../src/backup/cluster-source.js';
+import { ClusterSource } from '../../src/backup/follow/cluster-source.js';
+import { RemoteNode } from '../../src/backup/follow/remote-node.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
-import { backupHandlers, backupService, RemoteSlotReader } from '../../src/rpc/services/backup-service.js';
+import { backupService, streamingHandler } from '../../src/rpc/services/backup-service.js';
 import { topologyHandlers, topologyService } from '../../src/rpc/services/topology-service.js';
 import { realEnv } from '../../testkit/real-env.js';
 
@@ -29,15 +30,18 @@ test('a missing token and a node without backup support have specific error mess
   context.after(() => server.forceShutdown());
   const address = `127.0.0.1:${port}`;
   await assert.rejects(
-    new ClusterSource([address], open, realEnv).topology(),
+    new ClusterSource([address], (at) => new RemoteNode(at, open, realEnv)).topology(),
     /specify it with --cluster-token-file/,
   );
   await assert.rejects(
-    new ClusterSource([address], guarded, realEnv).topology(),
+    new ClusterSource([address], (at) => new RemoteNode(at, guarded, realEnv)).topology(),
     /cannot reach any node at .*: the node has no topology yet/,
   );
-  await assert.rejects(new ClusterSource([], open, realEnv).topology(), /no node in the cluster is up/);
-  const slots = new RemoteSlotReader(address, guarded);
+  await assert.rejects(
+    new ClusterSource([], (at) => new RemoteNode(at, open, realEnv)).topology(),
+    /no node in the cluster is up/,
+  );
+  const slots = new RemoteNode(address, guarded, realEnv);
   context.after(() => slots.close());
   await assert.rejects(async () => {
     for await (const _ of slots.readLog(1, 0)) assert.fail();
@@ -57,13 +61,10 @@ test('a node stops reading a slot when the backup abandons the stream', {
     }
   }
   const server = new Server();
-  server.addService(
-    backupService(),
-    backupHandlers(security, { readState: endless, readLog: endless }, async () => {}),
-  );
+  server.addService(backupService(), { ReadState: streamingHandler(security, async () => {}, endless) });
   const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', security.serverCredentials);
   context.after(() => server.forceShutdown());
-  const slots = new RemoteSlotReader(`127.0.0.1:${port}`, security);
+  const slots = new RemoteNode(`127.0.0.1:${port}`, security, realEnv);
   context.after(() => slots.close());
   const closed = once(reader, 'closed');
   for await (const { rows } of slots.readState(1)) {

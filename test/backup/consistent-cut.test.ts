@@ -5,9 +5,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { extendToConsistentCut, type TxnLogRecord } from '../../src/backup/consistent-cut.js';
+import { extendToConsistentCut, type TxnLogRecord } from '../../src/backup/restore/consistent-cut.js';
 
 const SLOTS = 4;
+
+function extended(requested: ReadonlyMap<number, number>, records: readonly TxnLogRecord[]) {
+  const cut = new Map(requested);
+  extendToConsistentCut(
+    { indexOf: (id) => cut.get(id)!, extend: (id, index) => cut.set(id, index) },
+    records,
+  );
+  return cut;
+}
 
 /**
  * Builds the log records of two-phase commits: first the locks, then the coordinator's commit, then the
@@ -26,6 +35,7 @@ function historyOf(
     for (const groupId of new Set([coordinator, participant])) add(groupId, 'lock', txnNumber);
     add(coordinator, 'commit', txnNumber);
     if (participant !== coordinator) add(participant, 'finish', txnNumber);
+    add(coordinator, 'forget', txnNumber);
   });
   return records;
 }
@@ -37,12 +47,13 @@ test('for any requested cut, a resolution is included only with its commit, and 
     fc.property(txnsArbitrary, fc.array(fc.nat(20), { minLength: SLOTS, maxLength: SLOTS }), (txns, ends) => {
       const records = historyOf(txns);
       const requested = new Map(ends.map((end, groupId) => [groupId, end]));
-      const cut = extendToConsistentCut(requested, records);
+      const cut = extended(requested, records);
       const isIncluded = ({ groupId, index }: TxnLogRecord): boolean => index <= cut.get(groupId)!;
       for (const [groupId, end] of requested)
         assert.ok(cut.get(groupId)! >= end, 'the cut includes everything that was requested');
       for (const record of records.filter(isIncluded)) {
         const txnRecords = records.filter(({ txnId }) => txnId === record.txnId);
+        if (record.kind === 'forget') assert.ok(txnRecords.every(isIncluded));
         if (record.kind === 'finish')
           assert.ok(txnRecords.filter(({ kind }) => kind === 'commit').every(isIncluded));
         if (record.kind === 'commit')
@@ -63,5 +74,5 @@ test('a cut that splits no transaction is unchanged', () => {
     [2, 0],
     [3, 0],
   ]);
-  assert.deepEqual(extendToConsistentCut(cut, records), cut);
+  assert.deepEqual(extended(cut, records), cut);
 });

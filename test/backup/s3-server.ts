@@ -18,9 +18,9 @@ export async function startS3(context: TestContext): Promise<S3Server['variables
   return server.variables;
 }
 
-export async function spawnS3(directory: string, bucket: string): Promise<S3Server> {
+export async function spawnS3(directory: string, bucket: string, listenPort = 0): Promise<S3Server> {
   const program = join(packageRoot(), 'node_modules', 's3rver', 'bin', 's3rver.js');
-  const locationArgs = ['--directory', directory, '--address', '127.0.0.1', '--port', '0'];
+  const locationArgs = ['--directory', directory, '--address', '127.0.0.1', '--port', `${listenPort}`];
   // The server's continuation tokens use a cipher that OpenSSL has deprecated.
   const args = ['--openssl-legacy-provider', program, ...locationArgs, '--configure-bucket', bucket];
   const child = new Child([process.execPath, ...args], { showStderr: true });

@@ -70,20 +70,26 @@ export interface Plan {
   readonly hasTinyPool: boolean;
   /** Applies to the limits on log entries, log retention, checkpoints and snapshot chunks. */
   readonly hasTinyLimits: boolean;
+  /** Backups are taken during the run, and restored after it (`test/sim/backup/model-check.ts`). */
+  readonly hasBackups: boolean;
 }
 
 const TYPES = Object.keys(TYPE_KEYS) as DataType[];
 const ROUNDS = 30;
+const BACKUPS_EVERY = 5;
+const BACKUP_EVENTS: readonly EventKind[] = ['split', 'merge', 'kill', 'create table', 'drop table'];
 
 export function planFor(seed: number): Plan {
   const random = seededRandom(seed, 0xa11);
+  const hasBackups = seed % BACKUPS_EVERY === 0;
   return {
     seed,
+    hasBackups,
     rounds: ROUNDS,
     roundsPerEvent: 3,
     types: subset(random, TYPES, 0.3),
     features: new Set(subset(random, FEATURES, 0.6)),
-    events: subset(random, EVENTS, 0.5),
+    events: [...new Set([...subset(random, EVENTS, 0.5), ...(hasBackups ? BACKUP_EVENTS : [])])],
     hasTinyPool: oneIn(random, 2),
     hasTinyLimits: oneIn(random, 2),
     emphasized: new Set(subset(random, FEATURES, 0.4)),

@@ -28,6 +28,11 @@ const IDLE_MS = 350;
 /** For each table, the largest value that each key may have had during a round. */
 type Peaks = ReadonlyMap<string, Keyspace>;
 
+export interface RunObserver {
+  /** Called while no client writes. The model knows the tables, and no failure can undo their writes. */
+  betweenRounds(tables: readonly TableSpec[], states: readonly Model[]): Promise<void>;
+}
+
 export class EverythingRun {
   private readonly random: Random;
   private readonly oracle: Oracle;
@@ -56,8 +61,8 @@ export class EverythingRun {
   }
 
   /** Resolves with the model, which the final contents have matched. */
-  async run(): Promise<Model> {
-    const { operator, audit, plan } = this;
+  async run(observer?: RunObserver): Promise<Model> {
+    const { operator, audit, plan, oracle } = this;
     this.target.log(describePlan(plan));
     if (plan.features.has('acl')) await this.admin.query('default', CREATE_USER);
     await operator.setUp();
@@ -66,6 +71,9 @@ export class EverythingRun {
       await audit.resolve();
       if (operator.isDisturbed && oneIn(this.random, plan.roundsPerEvent)) await operator.settle();
       if (!operator.isDisturbed) await operator.resetUnknownTables();
+      const isDurable = ({ name, isAsync }: TableSpec) =>
+        oracle.knows(name) && !(isAsync && operator.isDisturbed);
+      await observer?.betweenRounds(operator.tables.filter(isDurable), oracle.states);
     }
     await operator.settle();
     await operator.resetUnknownTables();

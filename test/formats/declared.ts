@@ -4,8 +4,11 @@
  *
  * If this file stops compiling because you added a property, add it to the golden file. Never rename or remove one there.
  */
-import type { Manifest } from '../../src/backup/manifest.js';
+import type { Manifest } from '../../src/backup/catalog/format-1.js';
+import type { Catalog } from '../../src/backup/catalog/history.js';
+import type { CatalogRecord } from '../../src/backup/catalog/records.js';
 import type { Finding } from '../../src/cli/diagnostics/doctor-findings.js';
+import type { ClusterDescription } from '../../src/cluster/backup-status.js';
 import type { MetadataTxn } from '../../src/cluster/metadata-slot.js';
 import type { Boot, Topology, UserInfo } from '../../src/cluster/topology.js';
 import type { TopologyChange } from '../../src/cluster/topology-change.js';
@@ -14,6 +17,7 @@ import type { StoredBackupTime } from '../../src/node/disk/backup-retention.js';
 import type { StoredIdentity } from '../../src/node/identity/data-directory.js';
 import type { StoredRuns } from '../../src/node/identity/run-history.js';
 import type { CorruptionRecord } from '../../src/node/replicas/corrupt-replicas.js';
+import type { RetiredLog } from '../../src/node/replicas/retired-logs.js';
 import type * as views from '../../src/pm/dashboard/wire.js';
 import type { GroupRow } from '../../src/pm/group-row.js';
 import type { ClusterRecord, NodeRecord, RemovedNode } from '../../src/pm/model.js';
@@ -43,6 +47,9 @@ type StoredShapes = Shape<{
   'meta/changes/*': ChangeRow;
   'embedded store record': StoredRecord;
   'metadata log entry': MetadataTxn;
+  'backup catalog record': Omit<CatalogRecord, 'patch'> & { patch: Catalog };
+  'restored.json': ClusterDescription;
+  'retired/*.json': Omit<RetiredLog, 'table'>;
   'backup manifest': Manifest;
 }>;
 

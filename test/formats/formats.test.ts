@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { gunzipSync } from 'node:zlib';
 import type { Command } from 'commander';
 import { createProgram } from '../../src/cli/program.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
@@ -64,11 +65,13 @@ test('every released metric still exists with its type', async () => {
   );
 });
 
-test('the files of a node and the manifest of a backup have the recorded shapes', async () => {
+test('the files of a node and the catalog of a backup have the recorded shapes', async () => {
   const backup = join(cluster.directory, 'backup');
   await admin('backup', backup, '--cluster-token-file', join(cluster.dataDir, 'cluster-token'));
-  const [manifest] = readdirSync(join(backup, 'runs'));
-  assertHasShape('backup manifest', readJson(backup, 'runs', manifest!));
+  for (const name of readdirSync(join(backup, 'catalog'))) {
+    const record = String(gunzipSync(readFileSync(join(backup, 'catalog', name))));
+    assertHasShape('backup catalog record', JSON.parse(record.replace(/"[\d.]+":/g, '"*":')));
+  }
   await cluster.halt();
   for (const name of ['identity.json', 'boot.json', 'topology.json'])
     assertHasShape(name, readJson(nodeDirectory, name));

@@ -4,6 +4,7 @@ import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo } from '../../src/cluster/topology.js';
 import type { CorruptionLog } from '../../src/node/replicas/corrupt-replicas.js';
 import { Replicas } from '../../src/node/replicas/replicas.js';
+import { RetiredLogs } from '../../src/node/replicas/retired-logs.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import type { MemberId } from '../../src/raft/message.js';
 import type { Reply } from '../../src/resp/reply.js';
@@ -14,6 +15,7 @@ import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { VirtualClock } from '../pm/virtual-env.js';
+import { SimFiles } from '../sim/sim-files.js';
 import { ManualBinlog, noSnapshots, SETTINGS } from '../slot/group-harness.js';
 import { CHECKPOINT } from '../slot/state-harness.js';
 
@@ -36,6 +38,7 @@ export class ReplicasHarness {
       env: this.env,
       engine: this.engine,
       binlog: this.binlog,
+      retiredLogs: new RetiredLogs({ env: this.env, files: new SimFiles() }, this.binlog),
       scheduler: this.scheduler,
       checkpointer: this.checkpointer,
       stateMachineFor: () => stateMachine,

@@ -9,6 +9,7 @@ import type { Plan } from '../everything/plan.js';
 import { EverythingRun } from '../everything/run.js';
 import type { Link, SlotPlacement, TableSpec, Target } from '../everything/target.js';
 import { areOperationsDone } from './admin-operations.js';
+import { BackupCheck, exceedsRetention } from './backup/model-check.js';
 import { compareReplicas } from './checks/dumps.js';
 import { pendingWork } from './checks/pending-work.js';
 import type { ClientEvents } from './client-connection.js';
@@ -37,8 +38,10 @@ export function simulateEverything(
   return runSimulation(options, async (sim) => {
     await sim.start();
     const target = new SimTarget(sim, logLine);
-    const run = new EverythingRun(target, plan).run().then(() => target.settle());
+    const backups = plan.hasBackups ? new BackupCheck(sim, target, plan) : undefined;
+    const run = new EverythingRun(target, plan).run(backups).then(() => target.settle());
     await sim.scheduler.settle(run, RUN_US_MAX, 'the workload');
+    if (backups) await sim.scheduler.settle(backups.finish(), RUN_US_MAX, 'the restores');
     await compareAtRest(sim, target);
     sim.counted('commands done', sim.counters.get('operations done'));
     return 0;
@@ -60,7 +63,8 @@ async function compareAtRest(sim: SimCluster, target: Target): Promise<void> {
   }
 }
 
-function scenarioFor({ seed, events, hasTinyPool, hasTinyLimits }: Plan): Scenario {
+function scenarioFor(plan: Plan): Scenario {
+  const { seed, events, hasTinyPool, hasTinyLimits, hasBackups } = plan;
   const random = seededRandom(seed, 0xa14);
   const limit = (tiny: number, usual: number): number => (hasTinyLimits ? tiny : usual);
   const checkpointBytesMax = limit(8 * KIB, 32 * MIB);
@@ -77,6 +81,13 @@ function scenarioFor({ seed, events, hasTinyPool, hasTinyLimits }: Plan): Scenar
     },
     node: {
       tickMs: 100,
+      ...(hasBackups && {
+        binlog: {
+          ...BASE_NODE.binlog,
+          segmentBytes: 8 * KIB,
+          binlogBytesMax: exceedsRetention(plan) ? 16 * KIB : 1024 * MIB,
+        },
+      }),
       nodeHeartbeat: { heartbeatMs: 200, peerSilenceMs: 600 },
       checkpoint: {
         ...BASE_NODE.checkpoint,
@@ -113,7 +124,7 @@ function scenarioFor({ seed, events, hasTinyPool, hasTinyLimits }: Plan): Scenar
   });
 }
 
-class SimTarget implements Target {
+export class SimTarget implements Target {
   readonly isPunctual = true;
   readonly nodes: number;
   private readonly random: Random;
@@ -213,13 +224,13 @@ class SimTarget implements Target {
   }
 
   compact(number: number): void {
-    const { node, proc } = this.sim.machines[number - 1]!;
+    const { node, proc, isBackedUp } = this.sim.machines[number - 1]!;
     if (node === undefined) return;
     const deps = {
       env: proc!,
       node: () => node,
       measureDiskUsage: async () => 0,
-      backupsNeedLog: () => false,
+      backupsNeedLog: () => isBackedUp,
     };
     const follow = async (): Promise<void> => {
       for await (const { done } of new ManualCompaction(deps).follow()) if (done) this.count('compactions');

@@ -42,6 +42,9 @@ export interface ProbeListener {
 
 let listener: ProbeListener | undefined;
 
+/** Slots of a second cluster, such as a restored one, whose reads the listener must not check. */
+export const unprobedSlots = new WeakSet<object>();
+
 /** Directs all probes to this listener. */
 export function setProbeListener(sim: ProbeListener | undefined): void {
   listener = sim;
@@ -189,7 +192,8 @@ around(Forwarder.prototype, 'send', (_forwarder, args, call) => {
 around(Admission.prototype, 'tryReadNow', (admission, _args, call) => {
   const replies = call();
   // The read uses the applied index, so it is requested and served at the same moment.
-  if (replies !== undefined) listener!.readServedImmediately(admission['slot'] as NodeSlot);
+  if (replies !== undefined && !unprobedSlots.has(admission['slot']))
+    listener!.readServedImmediately(admission['slot'] as NodeSlot);
   cover('read served immediately', replies !== undefined);
   return replies;
 });
@@ -205,7 +209,8 @@ around(RequestTracker.prototype, 'onReadIndex', (requests: object, [context, ind
 });
 
 around(Reads.prototype, 'execute', (reads, [body], call) => {
-  listener!.readExecuted(reads['slot'] as NodeSlot, body as RequestBody);
+  if (!unprobedSlots.has(reads['slot']))
+    listener!.readExecuted(reads['slot'] as NodeSlot, body as RequestBody);
   return call();
 });
 

@@ -91,6 +91,8 @@ export class SimMachine {
   proc: SimProcess | undefined;
   /** The node ID, or 0 until the node has registered. */
   nodeId = 0;
+  /** Set once a backup has contacted this machine. */
+  isBackedUp = false;
   /** Factor by which disk operations are slowed down. */
   diskSlowdown = 1;
   files: SimFiles;
@@ -262,6 +264,7 @@ export class SimMachine {
     const { deps } = this;
     return {
       env: proc,
+      backupsNeedLog: () => this.isBackedUp,
       files: deps.watch?.files(this, this.files) ?? this.files,
       openEngine: async () => deps.watch?.engine(this, this.engine) ?? this.engine,
       syncMark: {

@@ -122,6 +122,10 @@ export class ManualBinlog implements Binlog {
     return { written: Promise.resolve(), durable };
   }
 
+  readonly oldestSegment = 0;
+  readonly extentOf = () => undefined;
+  readonly readFrames = () => Promise.reject(new Error('this binlog has no segments'));
+
   async rotate(): Promise<void> {}
 
   async sync(): Promise<void> {

@@ -18,6 +18,7 @@ import { systemEnv } from '../../runtime/system-env.js';
 import type { PlannedFile } from '../config/config-file.js';
 import { defaultNodeName, localAddresses } from '../config/local-address.js';
 import { knownPmAddresses, type NodePaths, writeSecrets } from '../config/node-directory.js';
+import { restoredTlsSettings } from '../config/trust-settings.js';
 import { isRestoredCluster, rejectExistingData } from './existing-data.js';
 import {
   addSetupOptions,
@@ -60,7 +61,13 @@ async function initializeCluster(
   const [address = '127.0.0.1'] = options.host === undefined ? localAddresses() : [options.host];
   const name = options.name ?? defaultNodeName();
   const pm = [hostPort(address, Number(options.managerPort ?? MANAGER_PORT))];
-  const file = await planMemberConfig(paths, options, { name, address, manager: true, pm });
+  const file = await planMemberConfig(paths, options, {
+    name,
+    address,
+    manager: true,
+    pm,
+    ...(await restoredTlsSettings(paths.directory)),
+  });
   if (directoryState === 'initialized') return file;
   const restored = isRestoredCluster(paths.directory)
     ? await import('../../backup/adopt-restored-cluster.js')

@@ -9,6 +9,7 @@ import {
 import type { OpenedBinlog } from '../../storage/binlog/recovery.js';
 import type { NodeSettings } from '../config/settings.js';
 import type { DegradedReplicas } from '../replicas/degraded-replicas.js';
+import { RetiredLogs } from '../replicas/retired-logs.js';
 import type { NodeRuntime } from '../runtime.js';
 import { openNodeBinlog } from './open-binlog.js';
 import { type OpenedEngine, openNodeEngine, recordEngineLosses } from './open-engine.js';
@@ -16,6 +17,7 @@ import { type OpenedEngine, openNodeEngine, recordEngineLosses } from './open-en
 export interface OpenedStorage extends OpenedEngine {
   readonly checkpointer: Checkpointer;
   readonly recovery: OpenedBinlog;
+  readonly retiredLogs: RetiredLogs;
   /** The state from which each replica resumes. */
   readonly stored: ReadonlyMap<number, StoredState>;
 }
@@ -52,6 +54,8 @@ export async function openStorage(
   checkpointer.skipStateIds(maxSnapshotStateId(recovery.replicas.values()));
   const stored = await finishInstalls(engine, states, recovery.replicas.values());
   await recordEngineLosses(runtime, opened, stored);
+  const retiredLogs = new RetiredLogs(runtime, recovery.binlog);
+  await retiredLogs.load();
   isOpen = true;
-  return { ...opened, checkpointer, recovery, stored };
+  return { ...opened, checkpointer, recovery, retiredLogs, stored };
 }

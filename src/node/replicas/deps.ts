@@ -23,11 +23,13 @@ import type { Leadership } from '../routing/forwarder.js';
 import type { CostScope } from '../stats/command-costs.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import type { CorruptReplicasDeps } from './corrupt-replicas.js';
+import type { RetiredLogs } from './retired-logs.js';
 
 export interface ReplicasDeps extends CorruptReplicasDeps {
   readonly env: Env;
   readonly engine: RangeMappedEngine;
   readonly binlog: Binlog;
+  readonly retiredLogs: RetiredLogs;
   readonly scheduler: RaftScheduler<Reply>;
   readonly checkpointer: Checkpointer;
   /**

@@ -58,6 +58,7 @@ import { LostWriteStats } from './lost-write-stats.js';
 import { createDescriptor, isDesiredNewMember, isFromCandidate, isFromLeader } from './new-members.js';
 import { createSlotServices, openReplica, type ReplicaOwner, type SlotServices } from './open-replica.js';
 import { RemovalProofs } from './removal-proof.js';
+import type { RetiredLogs } from './retired-logs.js';
 import { RetiredMembers } from './retired-members.js';
 import { UnidentifiedReplicas } from './unidentified-replicas.js';
 import { WakeQueue } from './wake-queue.js';
@@ -85,6 +86,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   digests: { entryApplied(slot: NodeSlot, step: DigestCommand): void } | undefined;
   /** The quarantined replicas. Each stays on disk until its group has removed it. */
   readonly corrupt: CorruptReplicas;
+  readonly retiredLogs: RetiredLogs;
   readonly degraded: DegradedReplicas;
   private readonly byGroup = new Map<number, NodeSlot>();
   private readonly byReplica = new Map<number, NodeSlot>();
@@ -121,6 +123,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     this.lostWriteStats = new LostWriteStats(deps.env.log);
     this.unidentified = new UnidentifiedReplicas(deps.binlog, this.retired);
     this.corrupt = new CorruptReplicas(deps, this.retired);
+    this.retiredLogs = deps.retiredLogs;
     this.degraded = new DegradedReplicas(deps, this);
     this.splitMergeApplier = new SplitMergeApplier(deps, this);
     this.pool = deps.pool;
@@ -272,6 +275,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     const isFirst = this.view === TopologyView.empty;
     const groupIds = isFirst ? [...view.groups()].map(({ group }) => group.groupId) : view.differingGroupIds;
     this.view = view;
+    this.retiredLogs.onTopology(view);
     this.nodeId = nodeId;
     this.diskPressure.nodeId = nodeId;
     for (const groupId of groupIds) {
@@ -500,6 +504,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     slot.close();
     this.outcomes.onReplicaDestroyed(slot);
     const { replicaId, descriptor } = slot;
+    await this.retiredLogs.retire(slot, this.view);
     await binlog.append([{ kind: 'tombstone', replicaId, tombstone: encodeDescriptor(descriptor) }]);
     this.byGroup.delete(descriptor.groupId);
     this.byReplica.delete(replicaId);

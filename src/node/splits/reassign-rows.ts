@@ -28,31 +28,16 @@
  * source keeps until the topology drops it.
  */
 
-import { FENCE_RECORD } from '../../bulk-load/fence.js';
-import { isCodeRecord } from '../../bulk-load/steps.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import { encodeSplitPointer, type StoredState } from '../../slot/checkpoint/stored-states.js';
-import type { RangeMappedEngine, RangeMapping } from '../../slot/engine/range-mapped-engine.js';
-import { internalKey, metaKey, nodeKey } from '../../slot/model/key-encoding.js';
-import { type Interval, intersectIntervals, isEmptyInterval } from '../../slot/model/position.js';
-import {
-  EXPECTED_SOURCE,
-  encodeInterval,
-  encodeMergeTarget,
-  GENERATION_OFFSET,
-  INTERVAL,
-  MERGE_SOURCE,
-  MERGE_TARGET,
-  NEW_SLOT,
-  type NewSlot,
-} from '../../slot/model/range-records.js';
-import { initialConfiguration } from '../../slot/model/replica-descriptor.js';
-import { INDEX_RECORD } from '../../slot/model/secondary-index.js';
+import type { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
+import { internalKey, nodeKey } from '../../slot/model/key-encoding.js';
+import { encodeMergeTarget, INTERVAL, MERGE_TARGET } from '../../slot/model/range-records.js';
 import { loadResidentState } from '../../slot/state/pool/resident.js';
-import { encodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
-import type { EngineWrite } from '../../storage/engine/engine.js';
+import type { StateMeta } from '../../slot/state/record-codec.js';
 import { u32 } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
+import { mergeStates, put, putStateRows, type SplitStates, splitStates } from './handover-writes.js';
 
 export interface ReassignRowsDeps {
   readonly engine: RangeMappedEngine;
@@ -77,33 +62,23 @@ export function applySplit(
     // lock.
     const isNew = newReplica?.stored === undefined && newReplica?.status.commitIndex === 0;
     const rightReplica = isNew ? newReplica : undefined;
-    const parts = statePartsOf(engine, slot);
-    const left = { stateId: checkpointer.newStateId(), parts: clipParts(parts, interval) };
-    const right = { stateId: checkpointer.newStateId(), parts: clipParts(parts, newSlot.interval) };
-    let metas: SplitMetas | undefined;
+    const [leftId, rightId] = [checkpointer.newStateId(), checkpointer.newStateId()];
+    let halves: SplitStates | undefined;
     await checkpointer.checkpointSlotNow(slot, slot.splitMerge, (meta) => {
-      metas = splitMetas(meta, newSlot);
+      halves = splitStates(engine, { state: slot.state, meta }, leftId, rightId);
       if (rightReplica !== undefined) rightReplica.installer.isSnapshotExpected = true;
       return [
-        ...engine.setMappings(left.stateId, left.parts),
-        ...engine.setMappings(right.stateId, right.parts),
-        ...putStateRows(slot, left.stateId, metas.left, (name) => name !== NEW_SLOT),
-        ...putStateRows(slot, right.stateId, metas.right, isCopiedToBothHalves),
-        put(internalKey(right.stateId, INTERVAL), encodeInterval(newSlot.interval)),
-        put(nodeKey('state', slot.replicaId), u32(left.stateId)),
+        ...halves.writes,
+        put(nodeKey('state', slot.replicaId), u32(leftId)),
         rightReplica === undefined
-          ? put(nodeKey('garbage', right.stateId), EMPTY_VALUE)
-          : put(nodeKey('state', rightReplica.replicaId), encodeSplitPointer(right.stateId)),
-        ...deleteStateRows(slot, meta),
+          ? put(nodeKey('garbage', rightId), Buffer.alloc(0))
+          : put(nodeKey('state', rightReplica.replicaId), encodeSplitPointer(rightId)),
       ];
     });
-    if (metas === undefined) return false;
-    slot.splitMerge.completeHandover(
-      { stateId: left.stateId, meta: metas.left },
-      await loadResidentState(engine, left.stateId),
-    );
+    if (halves === undefined) return false;
+    slot.splitMerge.completeHandover(halves.left, await loadResidentState(engine, leftId));
     if (rightReplica === undefined) return true;
-    await installState(engine, rightReplica, { stateId: right.stateId, meta: metas.right });
+    await installState(engine, rightReplica, halves.right);
     // Pass on the slot time, which is the clock that drives key expiry. Otherwise the new slot's first leader
     // would use its own wall clock, and keys could expire early.
     const { sharedMs } = slot.clock;
@@ -146,121 +121,36 @@ export function applyMerge(
       await checkpointer.checkpointSlotNow(source, source.splitMerge, () => []);
     const sourceMeta = source.splitMerge.checkpointedMeta;
     if (sourceMeta === undefined) return false;
-    const merged = { stateId: checkpointer.newStateId(), parts: mergedParts(engine, slot, source) };
+    const mergedId = checkpointer.newStateId();
     const empty = { stateId: checkpointer.newStateId(), meta: { ...sourceMeta, keys: 0 } };
     let mergedMeta: StateMeta | undefined;
     await checkpointer.checkpointSlotNow(slot, slot.splitMerge, (meta) => {
-      mergedMeta = { ...meta, keys: meta.keys + sourceMeta.keys };
+      const states = {
+        target: { state: slot.state, meta },
+        source: { state: source.state, meta: sourceMeta },
+      };
+      const merged = mergeStates(engine, states, mergedId, slot.stateMachine.indexer);
+      mergedMeta = merged.meta;
       return [
-        ...engine.setMappings(merged.stateId, merged.parts),
-        ...putStateRows(
-          slot,
-          merged.stateId,
-          mergedMeta,
-          (name) => name !== MERGE_SOURCE && name !== EXPECTED_SOURCE && name !== INDEX_RECORD,
-        ),
-        ...putMergedIndexRecord(slot, source, merged.stateId),
-        ...putStateRows(source, empty.stateId, empty.meta, (name) => name === INTERVAL),
+        ...merged.writes,
+        ...putStateRows(source.state, empty.stateId, empty.meta, (name) => name === INTERVAL),
         put(
           internalKey(empty.stateId, MERGE_TARGET),
           encodeMergeTarget({ groupId: slot.descriptor.groupId, isComplete: true }),
         ),
-        put(nodeKey('state', slot.replicaId), u32(merged.stateId)),
+        put(nodeKey('state', slot.replicaId), u32(mergedId)),
         put(nodeKey('state', source.replicaId), u32(empty.stateId)),
-        ...deleteStateRows(slot, meta),
-        ...deleteStateRows(source, sourceMeta),
       ];
     });
     if (mergedMeta === undefined) return false;
     const [mergedResident, emptyResident] = [
-      await loadResidentState(engine, merged.stateId),
+      await loadResidentState(engine, mergedId),
       await loadResidentState(engine, empty.stateId),
     ];
     // Switch the target first, so that a request which the emptied source rejects finds its keys in the
     // target.
-    slot.splitMerge.completeHandover({ stateId: merged.stateId, meta: mergedMeta }, mergedResident);
+    slot.splitMerge.completeHandover({ stateId: mergedId, meta: mergedMeta }, mergedResident);
     source.splitMerge.completeHandover(empty, emptyResident);
     return true;
   });
 }
-
-function putMergedIndexRecord(slot: NodeSlot, source: NodeSlot, stateId: number): readonly Put[] {
-  const [ofTarget, ofSource] = [slot, source].map(({ state }) => state.internal.get(INDEX_RECORD));
-  const record = slot.stateMachine.indexer?.onMerge(ofTarget, ofSource);
-  return record === undefined ? [] : [put(internalKey(stateId, INDEX_RECORD), record)];
-}
-
-interface SplitMetas {
-  readonly left: StateMeta;
-  readonly right: StateMeta;
-}
-
-function splitMetas(meta: StateMeta, { keys, members }: NewSlot): SplitMetas {
-  return {
-    left: { ...meta, keys: meta.keys - keys },
-    right: { ...meta, keys, configuration: initialConfiguration({ voters: members }) },
-  };
-}
-
-/**
- * Returns the writes for the rows that are stored under a state's own id: its metadata, and the internal
- * records that `shouldInclude` selects.
- */
-function putStateRows(
-  { state: { internal } }: NodeSlot,
-  stateId: number,
-  meta: StateMeta,
-  shouldInclude: (name: string) => boolean,
-): readonly Put[] {
-  const names = [...internal.namesWithPrefix('')].filter(shouldInclude);
-  return [
-    ...names.map((name) => put(internalKey(stateId, name), internal.get(name)!)),
-    put(metaKey(stateId), encodeMeta(meta)),
-  ];
-}
-
-/**
- * Returns the deletes for the old state's metadata and internal records. Its data rows remain, as parts of
- * the new states.
- */
-function deleteStateRows(slot: NodeSlot, meta: StateMeta): readonly EngineWrite[] {
-  const { stateId } = slot.state;
-  const rows = putStateRows(slot, stateId, meta, () => true);
-  return [...rows.map(({ key }) => del(key)), del(nodeKey('parts', stateId))];
-}
-
-/**
- * Returns whether both halves of a split get this internal record. They share functions, scripts, index
- * definitions, the fence of a restore, and the offset that prevents the reuse of generation numbers (the ids under
- * which the pages of large values are stored).
- */
-function isCopiedToBothHalves(name: string): boolean {
-  return isCodeRecord(name) || name === FENCE_RECORD || name === GENERATION_OFFSET || name === INDEX_RECORD;
-}
-
-function statePartsOf(engine: RangeMappedEngine, { state }: NodeSlot): readonly RangeMapping[] {
-  return engine.mappingsOf(state.stateId, state.order.tableInterval);
-}
-
-/** Returns the state parts of both slots, in key order. The target's key range already covers both slots. */
-function mergedParts(engine: RangeMappedEngine, slot: NodeSlot, source: NodeSlot): readonly RangeMapping[] {
-  const [mergedRange, sourceRange] = [slot, source].map(({ state }) => state.ownership.currentInterval!) as [
-    Interval,
-    Interval,
-  ];
-  const targetParts = statePartsOf(engine, slot);
-  const before = clipParts(targetParts, { from: mergedRange.from, to: sourceRange.from });
-  const after = clipParts(targetParts, { from: sourceRange.to, to: mergedRange.to });
-  return [...before, ...clipParts(statePartsOf(engine, source), sourceRange), ...after];
-}
-
-function clipParts(parts: readonly RangeMapping[], interval: Interval): readonly RangeMapping[] {
-  return parts
-    .map((part) => ({ ...part, ...intersectIntervals(part, interval) }))
-    .filter((part) => !isEmptyInterval(part));
-}
-
-type Put = EngineWrite & { kind: 'put' };
-const EMPTY_VALUE = Buffer.alloc(0);
-const put = (key: Buffer, value: Buffer): Put => ({ kind: 'put', key, value });
-const del = (key: Buffer): EngineWrite => ({ kind: 'delete', key });

@@ -73,9 +73,9 @@ export class GrpcClient {
 
   /**
    * Makes a server-streaming call. Iteration rejects with a `ServiceError` on failure. The call is canceled
-   * if the caller stops iterating early.
+   * if the caller stops iterating early, or `signal` is aborted.
    */
-  async *stream<Response>(method: string, request: object): AsyncIterable<Response> {
+  async *stream<Response>(method: string, request: object, signal?: AbortSignal): AsyncIterable<Response> {
     const { path, requestSerialize, responseDeserialize } = this.method(method);
     const call = this.client.makeServerStreamRequest<object, Response>(
       path,
@@ -84,6 +84,7 @@ export class GrpcClient {
       request,
       this.metadata({}),
     );
+    signal?.addEventListener('abort', () => call.cancel());
     try {
       yield* call;
     } finally {

@@ -1,5 +1,5 @@
 /**
- * The client and server of talus.backup.v1.BackupService, through which a backup streams a slot's state and
+ * The server of talus.backup.v1.BackupService, through which a backup streams a slot's state and
  * log from its leader. Each node serves it on its peer port.
  */
 
@@ -10,6 +10,7 @@ import type {
   UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
+import type { ClusterDescription } from '../../cluster/backup-status.js';
 import { DataLoss } from '../../cluster/degraded.js';
 import type {
   ReadLogRequest,
@@ -18,7 +19,6 @@ import type {
   ReadStateResponse,
   RecordBackupRequest,
 } from '../generated/backup.js';
-import { GrpcClient, grpcErrorMessage } from '../grpc/grpc-client.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
 
@@ -42,9 +42,9 @@ export class NotReadable extends Error {
   constructor(
     /**
      * `elsewhere` means that another node leads the slot, or that this node is unreachable. `gone` means that
-     * the requested entries have been compacted.
+     * the requested entries have been compacted, and `corrupt` that the only copy of the data is.
      */
-    readonly reason: 'elsewhere' | 'gone',
+    readonly reason: 'elsewhere' | 'gone' | 'corrupt',
     message: string,
   ) {
     super(message);
@@ -61,7 +61,11 @@ export interface SlotReader {
 }
 
 const BAD_TOKEN = 'wrong or missing cluster token';
-const STATUS_BY_REASON = { elsewhere: status.FAILED_PRECONDITION, gone: status.OUT_OF_RANGE } as const;
+const STATUS_BY_REASON = {
+  elsewhere: status.FAILED_PRECONDITION,
+  gone: status.OUT_OF_RANGE,
+  corrupt: status.DATA_LOSS,
+} as const;
 
 export function backupService(): ServiceDefinition {
   return serviceDefinition(loadProto('talus/backup/v1/backup.proto'), 'talus.backup.v1.BackupService');
@@ -69,38 +73,56 @@ export function backupService(): ServiceDefinition {
 
 type Call<Request, Part> = ServerWritableStream<Request, Part>;
 
-/**
- * `onBackup` is called for every authorized request of a running backup, before anything is read. The
- * callbacks must not reject.
- */
+export interface BackupHooks {
+  /** Called for every authorized request of a running backup, before anything is read. Must not reject. */
+  onBackup(): Promise<void>;
+  onBackupCompleted(throughMs: number): Promise<void>;
+  describe(): Promise<ClusterDescription>;
+}
+
 export function backupHandlers(
   security: Security,
   slots: SlotReader,
-  onBackup: () => Promise<void>,
-  onBackupCompleted: (throughMs: number) => Promise<void> = async () => {},
+  { onBackup, onBackupCompleted, describe }: BackupHooks,
 ): UntypedServiceImplementation {
-  const serve =
-    <Request, Part>(read: (request: Request) => AsyncIterable<Part>) =>
-    (call: Call<Request, Part>): void => {
-      if (!security.isAuthorized(call.metadata))
-        return endWithStatus(call, status.UNAUTHENTICATED, BAD_TOKEN);
-      void onBackup();
-      void streamParts(call, () => read(call.request));
-    };
-  const retainLog: handleUnaryCall<object, object> = ({ metadata }, callback) => {
-    if (security.isAuthorized(metadata)) void onBackup().then(() => callback(null, {}));
-    else callback({ code: status.UNAUTHENTICATED, details: BAD_TOKEN });
-  };
-  const recordBackup: handleUnaryCall<RecordBackupRequest, object> = ({ metadata, request }, callback) => {
-    if (security.isAuthorized(metadata))
-      void onBackupCompleted(request.throughMs).then(() => callback(null, {}));
-    else callback({ code: status.UNAUTHENTICATED, details: BAD_TOKEN });
-  };
   return {
-    RetainLog: retainLog,
-    RecordBackup: recordBackup,
-    ReadState: serve(({ groupId }: ReadStateRequest) => slots.readState(groupId)),
-    ReadLog: serve(({ groupId, afterIndex }: ReadLogRequest) => slots.readLog(groupId, afterIndex)),
+    RetainLog: unaryHandler(security, onBackup),
+    RecordBackup: unaryHandler(security, ({ throughMs }: RecordBackupRequest) =>
+      onBackupCompleted(throughMs),
+    ),
+    Describe: unaryHandler(security, describe),
+    ReadState: streamingHandler(security, onBackup, ({ groupId }: ReadStateRequest) =>
+      slots.readState(groupId),
+    ),
+    ReadLog: streamingHandler(security, onBackup, ({ groupId, afterIndex }: ReadLogRequest) =>
+      slots.readLog(groupId, afterIndex),
+    ),
+  };
+}
+
+export function unaryHandler<Request>(
+  security: Security,
+  answer: (request: Request) => Promise<unknown>,
+): handleUnaryCall<Request, unknown> {
+  return ({ metadata, request }, callback) => {
+    if (!security.isAuthorized(metadata))
+      return callback({ code: status.UNAUTHENTICATED, details: BAD_TOKEN });
+    answer(request).then(
+      (response) => callback(null, response ?? {}),
+      (error: Error) => callback({ code: status.UNAVAILABLE, details: error.message }),
+    );
+  };
+}
+
+export function streamingHandler<Request, Part>(
+  security: Security,
+  onBackup: () => Promise<void>,
+  read: (request: Request) => AsyncIterable<Part>,
+): (call: Call<Request, Part>) => void {
+  return (call) => {
+    if (!security.isAuthorized(call.metadata)) return endWithStatus(call, status.UNAUTHENTICATED, BAD_TOKEN);
+    void onBackup();
+    void streamParts(call, () => read(call.request));
   };
 }
 
@@ -134,53 +156,4 @@ function endWithStatus(
   details: string,
 ): void {
   call.emit('error', { code, details });
-}
-
-/** The client of the backup service for one node. */
-export class RemoteSlotReader implements SlotReader {
-  private readonly client: GrpcClient;
-
-  constructor(
-    private readonly address: string,
-    security: Security,
-  ) {
-    this.client = new GrpcClient(backupService(), address, security);
-  }
-
-  readState(groupId: number): AsyncIterable<StatePart> {
-    return this.translateErrors(this.client.stream<StatePart>('ReadState', { groupId }));
-  }
-
-  readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart> {
-    return this.translateErrors(this.client.stream<LogPart>('ReadLog', { groupId, afterIndex }));
-  }
-
-  async retainLog(deadlineMs: number): Promise<void> {
-    await this.client.unary('RetainLog', {}, deadlineMs);
-  }
-
-  async recordBackup(throughMs: number, deadlineMs: number): Promise<void> {
-    await this.client.unary('RecordBackup', { throughMs }, deadlineMs);
-  }
-
-  close(): void {
-    this.client.close();
-  }
-
-  private async *translateErrors<Part>(parts: AsyncIterable<Part>): AsyncGenerator<Part, void> {
-    try {
-      yield* parts;
-    } catch (error) {
-      const { code } = error as { readonly code?: number };
-      if (code === status.UNIMPLEMENTED)
-        throw new Error(
-          `the node at ${this.address} runs an earlier version that does not support backups; upgrade all nodes first`,
-        );
-      const message = grpcErrorMessage(error);
-      if (code === status.DATA_LOSS) throw new DataLoss(message);
-      // Trying another node would fail in the same way.
-      if (code === undefined || code === status.UNAUTHENTICATED) throw new Error(message);
-      throw new NotReadable(code === STATUS_BY_REASON.gone ? 'gone' : 'elsewhere', message);
-    }
-  }
 }

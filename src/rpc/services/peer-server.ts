@@ -18,8 +18,9 @@ import { peerMethods } from '../transport/frames.js';
 import type { GrpcTransport } from '../transport/grpc-transport.js';
 import { endpointOptions } from '../transport/limits.js';
 import { type ExchangeHandler, serveAddresses } from './address-service.js';
-import { backupHandlers, backupService, type SlotReader } from './backup-service.js';
+import { type BackupHooks, backupHandlers, backupService, type SlotReader } from './backup-service.js';
 import { type ContinuePass, consistencyHandlers, consistencyService } from './consistency-service.js';
+import { type LogReader, logHandlers, logService } from './log-service.js';
 import { type LoadHandler, loadHandlers, loadService } from './restore-service.js';
 import { type StorageMaintenance, storageHandlers, storageService } from './storage-service.js';
 import { topologyHandlers, topologyService } from './topology-service.js';
@@ -40,11 +41,7 @@ export interface PeerServerOptions {
    */
   readonly beginManager?: ((topology: Topology) => Promise<void>) | undefined;
   readonly exchangeAddresses?: ExchangeHandler;
-  /** Reads slots for backups. */
-  readonly slots?: SlotReader;
-  /** Called when a backup contacts this node. */
-  readonly onBackup?: () => Promise<void>;
-  readonly onBackupCompleted?: (throughMs: number) => Promise<void>;
+  readonly backups?: BackupHooks & { readonly reader: SlotReader & LogReader };
   /** Serves `talus restore --table`. */
   readonly load?: LoadHandler;
   /** Runs a consistency check on a slot that this node leads, for `talus verify`. */
@@ -77,9 +74,11 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
     Forward: (call: PeerCall) => transport.accept('Forward', call),
     Snapshot: (call: PeerCall) => transport.accept('Snapshot', call),
   });
-  const { slots, onBackup = async () => {}, topology, followPm, beginManager } = options;
-  if (slots !== undefined)
-    server.addService(backupService(), backupHandlers(security, slots, onBackup, options.onBackupCompleted));
+  const { backups, topology, followPm, beginManager } = options;
+  if (backups !== undefined) {
+    server.addService(backupService(), backupHandlers(security, backups.reader, backups));
+    server.addService(logService(), logHandlers(security, backups.reader, backups));
+  }
   if (options.load !== undefined) server.addService(loadService(), loadHandlers(security, options.load));
   if (options.continuePass !== undefined)
     server.addService(consistencyService(), consistencyHandlers(security, options.continuePass));

@@ -174,6 +174,11 @@ export function parseInternalKey(bytes: Buffer): string {
   return toLatin1(bytes.subarray(6));
 }
 
+/** Returns the name of the internal record with this key, which has no state id, or undefined for any other row. */
+export function internalNameOf(row: Buffer): string | undefined {
+  return row.readUInt16BE() === INTERNAL_AREA ? toLatin1(row.subarray(2)) : undefined;
+}
+
 export function internalRange(stateId: number): { readonly from: Buffer; readonly to: Buffer } {
   return { from: areaKey(stateId, INTERNAL_AREA), to: areaKey(stateId, INTERNAL_AREA + 1) };
 }

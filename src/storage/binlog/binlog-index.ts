@@ -27,6 +27,9 @@ import { invariant } from '../../util/assert.js';
 import type { BinlogRecord, ReplicaId } from './binlog.js';
 import type { TermRun } from './entry-codec.js';
 import type { MetadataRecord, StoredRecord } from './record.js';
+import type { FrameLocation, LogExtent, Region } from './regions.js';
+
+export type { FrameLocation, LogExtent, Region };
 
 export interface SegmentInfo {
   readonly segment: number;
@@ -242,30 +245,6 @@ function checkSnapshot(log: ReplicaLog, index: number): void {
 const REGION_SPAN_BYTES = 512 * 1024;
 const REGION_REPLICA_BYTES = 128 * 1024;
 
-/** The location of a frame in the binlog. */
-export interface FrameLocation {
-  readonly segment: number;
-  readonly offset: number;
-  readonly endOffset: number;
-}
-
-/**
- * Consecutive entries of one term, within one byte range of one segment. The last region is extended in place
- * as frames are appended, so code that holds a region across an `await` must copy it.
- */
-export interface Region {
-  readonly segment: number;
-  readonly offset: number;
-  endOffset: number;
-  readonly first: number;
-  last: number;
-  readonly term: number;
-  /** Total size of this replica's frames in the byte range. */
-  replicaBytes: number;
-  /** If true, the region cannot be extended, for example because it was truncated or copied forward. */
-  readonly sealed: boolean;
-}
-
 /** The value of a metadata record, and the segment that holds its latest frame. */
 export interface Located<Value> {
   readonly value: Value;
@@ -282,17 +261,6 @@ export interface SnapshotValue {
   readonly index: number;
   readonly term: number;
   readonly metadata: Buffer;
-}
-
-/**
- * The extent of a replica's log at the end of a segment, and the regions of that segment that hold its
- * entries.
- */
-export interface LogExtent {
-  readonly compactedIndex: number;
-  readonly compactedTerm: number;
-  readonly lastIndex: number;
-  readonly regions: readonly Region[];
 }
 
 export class ReplicaLog {

@@ -11,6 +11,7 @@
  */
 
 import type { DiskState } from '../disk-space.js';
+import type { FrameLocation, LogExtent } from './regions.js';
 import type { SyncMark } from './sync-mark.js';
 
 /** Identifies a replica on this node. IDs are never reused. */
@@ -131,6 +132,11 @@ export interface Binlog {
    * any.
    */
   read(replicaId: ReplicaId, from: number, bytesMax: number): Promise<readonly BinlogEntry[]>;
+  /** Locates a replica's entries, including the released ones that are not purged yet. The result is not a copy. */
+  extentOf(replicaId: ReplicaId): LogExtent | undefined;
+  /** Reads a range of a segment without checking it (`storage/binlog/log-scan.ts`). */
+  readFrames(location: FrameLocation): Promise<Buffer>;
+  readonly oldestSegment: number;
   /**
    * Allows the entries up to and including `index` to be purged. They must be durable in the storage engine,
    * and no follower may need them anymore.

@@ -33,7 +33,13 @@ import type {
   ReplicaId,
   UnsyncedAppend,
 } from './binlog.js';
-import { type BinlogIndex, checkAppend, type FrameLocation, toStoredRecord } from './binlog-index.js';
+import {
+  type BinlogIndex,
+  checkAppend,
+  type FrameLocation,
+  type LogExtent,
+  toStoredRecord,
+} from './binlog-index.js';
 import { BoundsWriter } from './bounds.js';
 import { computeTermRuns, estimateEntriesBytes } from './entry-codec.js';
 import { BinlogPurger } from './purge.js';
@@ -161,6 +167,23 @@ export class SegmentedBinlog implements Binlog {
 
   read(replicaId: ReplicaId, from: number, bytesMax: number): Promise<readonly BinlogEntry[]> {
     return this.reader.read(replicaId, from, bytesMax);
+  }
+
+  extentOf(replicaId: ReplicaId): LogExtent | undefined {
+    return this.index.replicas.get(replicaId);
+  }
+
+  async readFrames(location: FrameLocation): Promise<Buffer> {
+    await this.waitUntilWritten(location);
+    return this.files.read(
+      segmentPath(location.segment),
+      location.offset,
+      location.endOffset - location.offset,
+    );
+  }
+
+  get oldestSegment(): number {
+    return this.index.segments[0]?.segment ?? 0;
   }
 
   release(replicaId: ReplicaId, index: number): void {

@@ -7,17 +7,15 @@
  * the read began.
  */
 
+import type { SnapshotPart } from '../../cluster/log-copies.js';
 import type { Reply } from '../../resp/reply.js';
-import {
-  type LogPart,
-  NotReadable,
-  type SlotReader,
-  type StatePart,
-} from '../../rpc/services/backup-service.js';
+import { type LogPart, NotReadable, type SlotReader } from '../../rpc/services/backup-service.js';
 import { type Env, pause } from '../../runtime/env.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
+import { type Interval, isSameInterval } from '../../slot/model/position.js';
+import { encodeInterval } from '../../slot/model/range-records.js';
 import { internalBatch } from '../../slot/model/request-body.js';
-import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
+import type { SlotRequest } from '../../slot/requests/request.js';
 import { RowChunker } from '../../slot/snapshot/row-stream.js';
 import { openSnapshotView, snapshotChunks } from '../../slot/snapshot/sender.js';
 import { Throttle } from '../../slot/snapshot/throttle.js';
@@ -27,6 +25,7 @@ import { encodeEntries } from '../../storage/binlog/record.js';
 import type { ViewableEngine } from '../../storage/engine/read-view.js';
 import { u32 } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
+import { SnapshotTransfers } from './snapshot-transfers.js';
 
 /** The components of a node that the backup reader uses. */
 export interface BackupReaderDeps {
@@ -45,21 +44,25 @@ const CONFIRM_TIMEOUT_MS = 5000;
 const READ_BYTES = 1024 * 1024;
 
 export class BackupReader implements SlotReader {
+  readonly transfers: SnapshotTransfers;
   private readonly throttle: Throttle;
-  private requestCount = 0;
 
   constructor(private readonly node: BackupReaderDeps) {
     this.throttle = new Throttle(node.router.env, node.settings.snapshot);
+    this.transfers = new SnapshotTransfers(node.router.env, (groupId) => this.readState(groupId));
   }
 
-  async *readState(groupId: number): AsyncGenerator<StatePart, void> {
+  async *readState(groupId: number): AsyncGenerator<SnapshotPart, void> {
     const { checkpointer, engine, router, settings } = this.node;
     const slot = await this.confirmLeadership(groupId);
+    const range = stableRangeOf(slot);
     const view = await openSnapshotView(engine, checkpointer, slot);
     // There is no checkpoint yet, so the log contains everything.
     if (view === undefined) return;
     try {
-      yield { meta: encodeMeta(view.meta) };
+      if (range === undefined || !isSameInterval(range, stableRangeOf(slot)))
+        throw new NotReadable('elsewhere', `Raft group ${groupId} is being split or merged`);
+      yield { meta: encodeMeta(view.meta), interval: encodeInterval(range) };
       for await (const rows of snapshotChunks(view, new RowChunker(settings.snapshot.chunkBytes))) {
         const waitMs = this.throttle.reserve(rows.length);
         if (waitMs > 0) await pause(router.env, waitMs);
@@ -90,40 +93,41 @@ export class BackupReader implements SlotReader {
 
   private async confirmLeadership(groupId: number): Promise<NodeSlot> {
     const slot = this.node.replicas.get(groupId);
-    const outcome = await new Promise<Outcome<Reply>>((done) => {
-      const deadlineMs = this.node.router.env.monotonicMs() + CONFIRM_TIMEOUT_MS;
-      const body = internalBatch({ kind: 'confirm', txnId: undefined });
-      const session = `backup:${++this.requestCount}`;
-      this.node.router.local.execute(
-        groupId,
-        { session, kind: 'read', allowFollowerRead: false, body, deadlineMs, done },
-        0,
-      );
-    });
-    if (slot === undefined || outcome.kind !== 'done')
+    const { router } = this.node;
+    if (
+      slot === undefined ||
+      !(await isConfirmedLeader(router, slot, router.env.monotonicMs() + CONFIRM_TIMEOUT_MS))
+    )
       throw new NotReadable('elsewhere', `this node is not the leader of Raft group ${groupId}`);
     return slot;
   }
 }
 
-function* frameEntries(entries: readonly BinlogEntry[]): Iterable<LogPart> {
+/** Returns undefined while the slot's checkpoint may not match its key range. */
+function stableRangeOf({ state: { ownership, range }, isClosed }: NodeSlot): Interval | undefined {
+  return isClosed || ownership.needsHandover || ownership.mergeTarget !== undefined ? undefined : range;
+}
+
+/** Resolves to true once the slot has served a linearizable read. */
+export function isConfirmedLeader(
+  { env, local }: BackupReaderDeps['router'],
+  { descriptor }: NodeSlot,
+  deadlineMs: number,
+): Promise<boolean> {
+  const body = internalBatch({ kind: 'confirm', txnId: undefined });
+  const read = { session: `backup:${env.random.u32()}`, kind: 'read', allowFollowerRead: false } as const;
+  return new Promise((resolve) =>
+    local.execute(
+      descriptor.groupId,
+      { ...read, body, deadlineMs, done: ({ kind }) => resolve(kind === 'done') },
+      0,
+    ),
+  );
+}
+
+export function* frameEntries(entries: readonly BinlogEntry[]): Iterable<LogPart> {
   const encoded = encodeEntries(entries);
   const frame = Buffer.concat([u32(encoded.length), encoded]);
   for (let at = 0; at < frame.length; at += READ_BYTES)
     yield { entries: frame.subarray(at, at + READ_BYTES) };
-}
-
-/** Creates a reader that can be used before the node is open. `node` returns undefined until then. */
-export function createBackupReader(node: () => BackupReaderDeps | undefined): SlotReader {
-  let reader: BackupReader | undefined;
-  const getReader = (): BackupReader => {
-    const openNode = node();
-    if (openNode === undefined) throw new NotReadable('elsewhere', 'the node is starting');
-    reader ??= new BackupReader(openNode);
-    return reader;
-  };
-  return {
-    readState: (groupId) => getReader().readState(groupId),
-    readLog: (groupId, afterIndex) => getReader().readLog(groupId, afterIndex),
-  };
 }

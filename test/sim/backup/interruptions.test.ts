@@ -1,0 +1,171 @@
+/** Backups that are slow, killed, displaced or pruned, and backup locations that are corrupt. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { PackReader } from '../../../src/backup/catalog/packs.js';
+import { Inventory } from '../../../src/backup/restore/inventory.js';
+import { ObjectCheck } from '../../../src/backup/restore/verify.js';
+import { type BackupCase, backupCase } from './backup-case.js';
+import { MemoryStore, SMALL_LIMITS } from './backup-process.js';
+
+/** Returns the problems that `backup verify --all` finds, and the packs that nothing refers to. */
+async function audit(run: BackupCase) {
+  const unused = new Set(run.names('packs/'));
+  const store = new MemoryStore(run.store.objects);
+  store.get = (name, range) => run.store.get(name, range).finally(() => unused.delete(name));
+  const check = new ObjectCheck(store, new PackReader(store));
+  await check.run(await Inventory.open(store, () => {}));
+  return { problems: [...check.problems], unused: [...unused] };
+}
+
+const CLEAN = { problems: [], unused: [] };
+
+test('a slow first backup completes although the nodes discard their log several times over', () =>
+  backupCase({ slots: 8, logBytes: 60_000 }, async (run) => {
+    await run.fill(100);
+    await run.target.sleep(1000);
+    run.onRequest = (method, name) => method === 'put' && name.startsWith('packs/') && run.target.sleep(1000);
+    const { done } = run.start();
+    let rounds = 0;
+    for (; run.results.length === 0; rounds++) await Promise.all([run.fill(8, 'hot'), run.target.sleep(300)]);
+    await done;
+    assert.ok(rounds * 8 * 1024 > 3 * 60_000, `only ${rounds} rounds`);
+    assert.equal(new Set(run.names('packs/').map((name) => name.split('-')[0])).size, 8);
+    assert.deepEqual(await run.restored({}, 'default dbsize'), [':108']);
+  }));
+
+for (const slots of [1, 8])
+  test(`a killed backup of ${slots} slots resumes, and leaves nothing behind`, () =>
+    backupCase({ slots }, async (run) => {
+      await run.fill(200);
+      await run.target.sleep(1000);
+      let puts = 0;
+      run.onRequest = (method, name) =>
+        method === 'put' && name.startsWith('packs/') && ++puts && run.target.sleep(200);
+      const { proc } = run.start();
+      await run.until(() => puts >= 40);
+      proc.kill();
+      await run.call('default del key1 key2 key3');
+      await run.change(run.target.split('default', 0, undefined));
+      await run.once();
+      assert.ok(
+        puts < run.names('packs/').length + 10,
+        `${puts} uploads for ${run.names('packs/').length} packs`,
+      );
+      assert.deepEqual(await audit(run), CLEAN);
+      assert.deepEqual(await run.restored({}, 'default dbsize'), [':197']);
+    }));
+
+test('a single backup takes its turn beside a continuous one', () =>
+  backupCase({}, async (run) => {
+    const { proc } = run.start({ intervalMs: 500 });
+    await run.until(() => run.results.length > 0);
+    await run.call('default set a 1');
+    const { name } = await run.once({ isFull: true });
+    await run.call('default set a 2');
+    const count = run.results.length;
+    await run.until(() => run.results.length > count + 1);
+    proc.kill();
+    assert.match(run.notes.join(), /another backup process has taken over/);
+    assert.equal((await run.inventory()).tables[0]!.periods.length, 1);
+    assert.deepEqual(await run.restored({ backup: name }, 'default get a'), ['"1"']);
+    assert.deepEqual(await run.restored({}, 'default get a'), ['"2"']);
+  }));
+
+test('a continuous backup outlasts a short failure, and gives up on a long one', () =>
+  backupCase({}, async (run) => {
+    const { done } = run.start({ intervalMs: 500, limits: { ...SMALL_LIMITS, failingMsMax: 12_000 } });
+    const fail = () => Promise.reject(new Error('the disk is full'));
+    await run.until(() => run.results.length === 1);
+    run.onRequest = fail;
+    await run.until(() => run.notes.length > 0);
+    run.onRequest = () => {};
+    await run.until(() => run.results.length === 2);
+    run.onRequest = fail;
+    await assert.rejects(done, /every backup has failed for 12 seconds: the disk is full/);
+  }));
+
+test('an unavailable slot fails the backup, but the other tables get their restore point', () =>
+  backupCase({ replicas: 1, slots: 1 }, async (run) => {
+    await run.createTable('orders');
+    await run.once();
+    await run.call('orders set a 1');
+    const [{ leader }] = (await run.target.slotsOf('default')) as unknown as [{ leader: number }];
+    run.sim.stopMachine(run.sim.machines[leader - 1]!, 'kill');
+    await assert.rejects(
+      run.once({ limits: { ...SMALL_LIMITS, stallMsMax: 4000 } }),
+      /slot 0 of table "default" is unavailable/,
+    );
+    assert.deepEqual(await run.restored({}, 'orders get a'), ['"1"']);
+  }));
+
+test('pruning keeps every listed time and bounds the size, even if it is interrupted', () =>
+  backupCase({}, async (run) => {
+    const options = { keepMs: 3000, limits: { ...SMALL_LIMITS, logBytesMin: 100_000 } };
+    await run.createTable('orders');
+    await run.fill(10, 'key', 'orders');
+    await run.once(options);
+    await run.call('default set {a}cold 1');
+    await run.change(run.target.dropTable('orders'));
+    let kills = 0;
+    for (let round = 0; round < 60; round++) {
+      await Promise.all([run.fill(20, '{b}'), run.target.sleep(200)]);
+      const { proc, done } = run.start(options);
+      const prefix = ['logs/', 'packs/', 'catalog/', 'none'][round % 4]!;
+      const killed = new Promise((resolve) => {
+        run.onRequest = (method, name) => method === 'remove' && name.startsWith(prefix) && resolve(kills++);
+      });
+      await Promise.race([done, killed]);
+      proc.kill();
+      const toMs = (await run.inventory()).tables[0]!.periods[0]!.fromMs;
+      if (round > 30 && round % 3 === 0)
+        assert.deepEqual(await run.restored({ toMs }, 'default dbsize'), [':21']);
+    }
+    const bytes = [...run.store.objects.values()].reduce((sum, { length }) => sum + length, 0);
+    assert.ok(kills > 2 && bytes < 800_000, `${kills} kills, ${bytes} bytes`);
+    assert.deepEqual(
+      (await run.inventory()).tables.map(({ settings }) => settings.name),
+      ['default'],
+    );
+    assert.deepEqual(await audit(run), CLEAN);
+  }));
+
+test('the catalog does not grow with the data', () =>
+  backupCase({}, async (run) => {
+    const largest: number[] = [];
+    for (const count of [150, 600]) {
+      await run.fill(count);
+      await run.once({ isFull: true });
+      await run.fill(count);
+      await run.once();
+      largest.push(Math.max(...run.names('catalog/').map((name) => run.store.objects.get(name)!.length)));
+    }
+    assert.ok(largest[1]! < 1.5 * largest[0]!, `${largest}`);
+  }));
+
+test('every corrupt or missing object is found, and a full backup does not depend on it', () =>
+  backupCase({}, async (run) => {
+    for (const prefix of ['old', 'new']) {
+      await run.fill(10, prefix);
+      await run.target.sleep(1000);
+      await run.once();
+    }
+    const { objects } = run.store;
+    const packs = [...run.names('packs/'), ...run.names('logs/')];
+    for (const name of [...packs, ...run.names('catalog/').slice(1, -1)]) {
+      const intact = objects.get(name)!;
+      objects.set(name, Buffer.from(intact.map((byte, at) => (at === 20 ? byte ^ 1 : byte))));
+      if (packs.includes(name)) {
+        assert.deepEqual((await audit(run)).problems, [`backup object ${name} is corrupt`]);
+        objects.delete(name);
+        await assert.rejects(run.restored({}), { message: `backup object ${name} is missing` });
+      } else await assert.rejects(run.inventory(), new RegExp(`${name} is corrupt`));
+      objects.set(name, intact);
+    }
+    const newest = run.names('catalog/').at(-1)!;
+    objects.set(newest, objects.get(newest)!.subarray(0, 30));
+    assert.deepEqual(await run.restored({}, 'default dbsize'), [':10']);
+    assert.match(run.notes.join(), /is corrupt: ignoring the backups that depend on it/);
+    for (const name of packs) objects.delete(name);
+    await run.once({ isFull: true });
+    assert.deepEqual(await run.restored({}, 'default dbsize'), [':20']);
+  }));

@@ -1,0 +1,6 @@
+/** A few seeds of `transfers.ts`. */
+import { test } from 'node:test';
+import { checkTransfers } from './transfers.js';
+
+for (const seed of [1, 2])
+  test(`no restore has a part of a transaction (seed ${seed})`, () => checkTransfers(seed));
