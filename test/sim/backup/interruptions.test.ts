@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PackReader } from '../../../src/backup/catalog/packs.js';
+import { CatalogReader } from '../../../src/backup/catalog/records.js';
 import { Inventory } from '../../../src/backup/restore/inventory.js';
 import { ObjectCheck } from '../../../src/backup/restore/verify.js';
 import { type BackupCase, backupCase } from './backup-case.js';
@@ -131,15 +132,17 @@ test('pruning keeps every listed time and bounds the size, even if it is interru
 
 test('the catalog does not grow with the data', () =>
   backupCase({}, async (run) => {
-    const largest: number[] = [];
-    for (const count of [150, 600]) {
+    const sizes: number[] = [];
+    for (const count of [60, 400]) {
       await run.fill(count);
       await run.once({ isFull: true });
       await run.fill(count);
       await run.once();
-      largest.push(Math.max(...run.names('catalog/').map((name) => run.store.objects.get(name)!.length)));
+      sizes.push(
+        JSON.stringify(await new CatalogReader(run.store).load(run.names('catalog/').at(-1)!)).length,
+      );
     }
-    assert.ok(largest[1]! < 1.5 * largest[0]!, `${largest}`);
+    assert.ok(sizes[1]! < 1.5 * sizes[0]!, `${sizes}`);
   }));
 
 test('every corrupt or missing object is found, and a full backup does not depend on it', () =>
