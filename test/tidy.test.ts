@@ -120,6 +120,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   node: [
     'process.ts',
     'admin',
+    'salvage',
     '.',
     'backup',
     'disk',

@@ -20,6 +20,7 @@ import { registerExport } from './data-transfer/export.js';
 import { registerImport } from './data-transfer/import.js';
 import { registerBinlog } from './diagnostics/binlog.js';
 import { registerDoctor } from './diagnostics/doctor.js';
+import { registerSalvage } from './diagnostics/salvage.js';
 import { registerStatus } from './diagnostics/status.js';
 import { registerTop } from './diagnostics/top.js';
 import { registerVerify } from './diagnostics/verify.js';
@@ -74,5 +75,6 @@ or as an environment variable (TALUS_PORT).`,
   registerExport(program);
   registerBackup(program);
   registerBinlog(program);
+  registerSalvage(program);
   return program;
 }

@@ -101,6 +101,10 @@ const OTHER_LINES: readonly Line[] = [
     /the earliest restorable time is/,
   ],
   ['binlog dump DIRECTORY/data/node-1 --replica 1 --from 1 --json', /^(\{.*)?$/m],
+  [
+    'salvage DIRECTORY/data/node-1 --output DIRECTORY/new --unsafe --assign 1=default:0 --json',
+    /is in use by/,
+  ],
   ['binlog verify DIRECTORY/data/node-1', /no corruption found/],
   ['ca issue-admin DIRECTORY/admin --hours 9999', /valid for at most 2160 hours/],
   [

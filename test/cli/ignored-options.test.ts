@@ -86,6 +86,7 @@ const EXEMPT: Readonly<Record<string, string>> = {
   'join-token': '--hours',
   'ca issue-admin': '--hours',
   'binlog dump': '--replica --from --json',
+  salvage: '--output --unsafe --assign --json',
   'pm move': '--to-nodes --to-pm --dry-run',
   'slot recover': '--yes',
   'table limit': '--yes',

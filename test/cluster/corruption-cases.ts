@@ -172,5 +172,5 @@ export const VALUE_LOG_CASES: readonly Harm[] = (
   file: /\.vlog$/,
   which: 'first',
   how,
-  said: engineMessage('values/\\d+\\.vlog'),
+  said: /engine\/values\/\d+\.vlog[^\n]*a value log file is corrupt/,
 }));

@@ -2,7 +2,7 @@
  * A simulated cluster whose disks corrupt data, in rounds that each leave every slot a healthy majority. After a round,
  * the cluster must have replaced every corrupt file and replica by itself, and have all acknowledged writes.
  *
- * The value log, the binlog and recovery are real. LevelDB's files are covered by `test/node/engine-repair.test.ts`.
+ * The value log, the binlog and recovery are real. LevelDB's files are covered by `test/cluster/local-repair.test.ts`.
  */
 import assert from 'node:assert/strict';
 import { type Random, seededRandom } from '../../../src/runtime/random.js';

@@ -1,0 +1,99 @@
+/** Implements `talus salvage`, which recovers the readable data of a stopped node (`node/salvage/salvage.ts`). */
+
+import { once } from 'node:events';
+import { type Command, InvalidArgumentError } from 'commander';
+import type { Assignment } from '../../node/salvage/inventory.js';
+import {
+  hasLosses,
+  type KeyFinding,
+  type SalvageSummary,
+  type SlotSummary,
+} from '../../node/salvage/report.js';
+import type { SalvageOptions } from '../../node/salvage/salvage.js';
+import { silentLog } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import { plural } from '../../util/plural.js';
+import { ProgressLine } from '../common/progress-line.js';
+
+type Options = Omit<SalvageOptions, 'directory'> & { readonly json?: boolean };
+
+const LOSS_EXIT_CODE = 2;
+
+export function registerSalvage(program: Command): void {
+  program
+    .command('salvage <dir>')
+    .description(
+      "report what is lost in a stopped node's data-dir, without changing it; exits with code 2 if anything is",
+    )
+    .option('--output <dir>', 'write everything that is readable to this new data-dir')
+    .option('--unsafe', 'use replicas that have lost data even if their slots have other replicas')
+    .option('--assign <state=table:slot>', 'use unassigned data for a slot; may be repeated', addAssignment)
+    .option('--json', 'print the report as JSON')
+    .action(runSalvage);
+}
+
+function addAssignment(text: string, earlier: readonly Assignment[] = []): readonly Assignment[] {
+  const [, stateId, table, slot] = /^(\d+)=(.+):(\d+)$/.exec(text) ?? [];
+  if (table === undefined) throw new InvalidArgumentError('Expected a value such as 7=default:0.');
+  return [...earlier, { stateId: Number(stateId), table, slot: Number(slot) }];
+}
+
+async function runSalvage(directory: string, { json, ...options }: Options): Promise<void> {
+  const { salvage } = await import('../../node/salvage/salvage.js');
+  const env = systemEnv(silentLog);
+  const progress = new ProgressLine(env);
+  let [readBytes, findings] = [0, 0];
+  const print = async (text: string): Promise<void> => {
+    progress.clear();
+    if (!process.stdout.write(text)) await once(process.stdout, 'drain');
+  };
+  // The JSON document is written piece by piece, so that the findings need not fit in memory.
+  const onKey = (finding: KeyFinding): Promise<void> =>
+    print(
+      json
+        ? `${findings++ === 0 ? '{"keys":[' : ','}\n${JSON.stringify(finding)}`
+        : `${finding.status}: table ${finding.table}, key ${finding.key}\n`,
+    );
+  const onRead = (bytes: number): void => {
+    readBytes += bytes;
+    progress.update(() => `read ${(readBytes / 2 ** 20).toFixed(1)} MiB`);
+  };
+  const summary = await salvage(env, { directory, ...options }, { onKey, onRead }).finally(() =>
+    progress.clear(),
+  );
+  if (json) await print(`${findings === 0 ? '{"keys":[' : ''}],\n${JSON.stringify(summary).slice(1)}\n`);
+  else await print(`${[...formatSummary(summary), formatNextStep(directory, options.output)].join('\n')}\n`);
+  if (summary.slots.some(hasLosses) || summary.unassigned.length > 0) process.exitCode = LOSS_EXIT_CODE;
+}
+
+function* formatSummary({ problems, slots, unassigned }: SalvageSummary): Iterable<string> {
+  for (const problem of problems) yield `corruption: ${problem}`;
+  const affected = slots.filter(hasLosses);
+  for (const slot of affected) yield* formatSlot(slot);
+  for (const { state, keys, range, sampleKeys } of unassigned)
+    yield `unassigned: ${plural(keys, 'key')} (range ${range}) such as ${sampleKeys.join(', ')}; to keep them, add --assign ${state}=<table>:<slot>`;
+  yield `intact: ${slots.length - affected.length} of ${plural(slots.length, 'slot')}`;
+}
+
+function* formatSlot({
+  table,
+  slot,
+  keys,
+  lostKeys,
+  unnamedKeys,
+  suspectKeys,
+  problems,
+  quarantined,
+}: SlotSummary): Iterable<string> {
+  const unnamed = unnamedKeys > 0 ? ` (${unnamedKeys} of unknown name)` : '';
+  yield `table ${table}, slot ${slot}: ${plural(keys, 'key')} kept, ${lostKeys} lost${unnamed}, ${suspectKeys} suspect`;
+  for (const problem of problems) yield `  ${problem}`;
+  if (quarantined)
+    yield '  it will be rebuilt from the other replicas; if they are permanently lost, add --unsafe';
+}
+
+function formatNextStep(directory: string, output: string | undefined): string {
+  return output === undefined
+    ? 'Nothing was changed. To write the readable data to a new data-dir, add --output <dir>.'
+    : `Wrote ${output}. Move ${directory} away, put the new directory in its place, and start the node.`;
+}

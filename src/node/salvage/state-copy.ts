@@ -1,0 +1,194 @@
+/**
+ * Copies the readable part of one replica's state, so that the copy is consistent (docs/internals/key-layout.md).
+ *
+ * A key is kept whole or not at all, because a value with a missing page would be a wrong value. The key count and
+ * the expiry rows are derived from the keys that are kept, and the postings of the others are left out.
+ */
+import { decodeIndexRecord, encodeIndexRecord } from '../../search/index/catalog.js';
+import { scannedFieldCount } from '../../search/index/definition.js';
+import {
+  expiryKey,
+  expiryRange,
+  internalKey,
+  internalRange,
+  keyInState,
+  parseInternalKey,
+  parseRecordKey,
+  recordRangeEnd,
+  stateRange,
+} from '../../slot/model/key-encoding.js';
+import {
+  generationOfPageKey,
+  generationRange,
+  reclaimKey,
+  reclaimRange,
+} from '../../slot/model/page-keys.js';
+import { decodeNumber, encodeNumber, GENERATION_OFFSET } from '../../slot/model/range-records.js';
+import { INDEX_RECORD, postingRange, userKeyOfPosting } from '../../slot/model/secondary-index.js';
+import type { Generation } from '../../slot/model/value-body.js';
+import { generationOf, nextExpiryOf } from '../../slot/state/pool/cached-record.js';
+import { decodeRecord } from '../../slot/state/record-codec.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import { CORRUPT_VALUE } from '../../storage/values/background-reads.js';
+import { quoted } from '../../util/quote.js';
+import type { SalvageOutput } from './output.js';
+import { hasLosses, type KeyFinding, type SalvageListener, type SlotSummary } from './report.js';
+import type { SalvageSource } from './source.js';
+
+const EMPTY = Buffer.alloc(0);
+const NOTE_PREFIXES = { lost: 'l', suspect: 's', generation: 'g' } as const;
+
+export interface CopyDeps {
+  readonly source: SalvageSource;
+  /** Undefined if the losses are only reported. */
+  readonly output: SalvageOutput | undefined;
+  /** A temporary engine for the sets of lost keys and generations, which may not fit in memory. */
+  readonly notes: Engine;
+  readonly listener: SalvageListener;
+}
+
+export class StateCopy {
+  private hasNotes = false;
+  private lastGenerationIndex = 0;
+
+  constructor(
+    private readonly deps: CopyDeps,
+    private readonly stateId: number,
+    private readonly summary: SlotSummary,
+  ) {}
+
+  /** Copies all rows except the meta row. `pendingRequests` is the number of requests in the log after the state. */
+  async run(expectedKeys: number, pendingRequests: number): Promise<void> {
+    const { source, output } = this.deps;
+    const { stateId, summary } = this;
+    const records = { from: stateRange(stateId).from, to: recordRangeEnd(stateId) };
+    await this.copyPages();
+    for await (const [row, value] of source.rows(records)) await this.copyRecord(row, value);
+    summary.unnamedKeys = Math.max(0, expectedKeys - summary.keys - summary.lostKeys);
+    summary.lostKeys += summary.unnamedKeys;
+    const hasGaps = source.mayHaveGaps(records) || summary.unnamedKeys > 0;
+    if (hasGaps) summary.problems.push('a part of the list of keys is lost');
+    for await (const [row] of source.rows(reclaimRange(stateId))) await output?.put(row, EMPTY);
+    const internal = await this.readInternalRecords();
+    const indexRecord = internal.get(INDEX_RECORD);
+    if (indexRecord !== undefined && (hasGaps || !(await this.copyPostings()))) {
+      summary.problems.push('the search indexes are rebuilt when the node starts');
+      internal.set(INDEX_RECORD, withBackfill(indexRecord, pendingRequests));
+    }
+    if (hasLosses(summary)) {
+      // Lost log indexes are used again, and new generations must not collide with the pages that those left behind.
+      const offset = internal.get(GENERATION_OFFSET);
+      internal.set(
+        GENERATION_OFFSET,
+        encodeNumber(Math.max(offset ? decodeNumber(offset) : 0, this.lastGenerationIndex)),
+      );
+    }
+    for (const [name, value] of internal) await output?.put(internalKey(stateId, name), value);
+  }
+
+  /** Reports a key, unless it has already been reported with this status. */
+  async report(key: Buffer, status: KeyFinding['status']): Promise<void> {
+    if (await this.hasNote(status, key)) return;
+    await this.addNote(status, key);
+    this.summary[status === 'lost' ? 'lostKeys' : 'suspectKeys']++;
+    await this.deps.listener.onKey({ table: this.summary.table, key: quoted(key), status });
+  }
+
+  async isReported(key: Buffer): Promise<boolean> {
+    return (await this.hasNote('lost', key)) || this.hasNote('suspect', key);
+  }
+
+  private async copyPages(): Promise<void> {
+    const { source, output } = this.deps;
+    const { stateId } = this;
+    for await (const [row, value] of source.rows({
+      from: recordRangeEnd(stateId),
+      to: expiryRange(stateId).from,
+    })) {
+      const generation = generationOfPageKey(row);
+      this.lastGenerationIndex = Math.max(this.lastGenerationIndex, generation.index);
+      if (value === CORRUPT_VALUE) await this.addNote('generation', reclaimKey(stateId, generation));
+      else await output?.put(row, value);
+    }
+  }
+
+  private async copyRecord(row: Buffer, value: Buffer): Promise<void> {
+    const { source, output } = this.deps;
+    const { key } = parseRecordKey(row);
+    if (value === CORRUPT_VALUE) return this.report(key, 'lost');
+    const record = decodeRecord(value);
+    const generation = generationOf(record);
+    const mayBeOutdated = await source.mayBeOutdated(row);
+    // An outdated record does not match its pages, which may even belong to another key after a rename.
+    if (generation !== undefined && mayBeOutdated) return this.report(key, 'lost');
+    if (generation !== undefined && (await this.lacksPages(generation))) {
+      await output?.put(reclaimKey(this.stateId, generation), EMPTY);
+      return this.report(key, 'lost');
+    }
+    if (mayBeOutdated) await this.report(key, 'suspect');
+    this.summary.keys++;
+    await output?.put(row, value);
+    const expireAtMs = nextExpiryOf(record);
+    if (expireAtMs !== undefined) await output?.put(expiryKey(this.stateId, expireAtMs, key), EMPTY);
+  }
+
+  private async lacksPages(generation: Generation): Promise<boolean> {
+    const { stateId } = this;
+    return (
+      this.deps.source.mayHaveGaps(generationRange(stateId, generation)) ||
+      this.hasNote('generation', reclaimKey(stateId, generation))
+    );
+  }
+
+  /** Returns false if postings are missing. */
+  private async copyPostings(): Promise<boolean> {
+    const { source, output } = this.deps;
+    const range = postingRange(this.stateId);
+    if (source.mayHaveGaps(range)) return false;
+    let isComplete = true;
+    for await (const [row, value] of source.rows(range)) {
+      if (value === CORRUPT_VALUE) isComplete = false;
+      else if (!(await this.hasNote('lost', userKeyOfPosting(row)))) await output?.put(row, value);
+    }
+    return isComplete;
+  }
+
+  private async readInternalRecords(): Promise<Map<string, Buffer>> {
+    const { source } = this.deps;
+    const range = internalRange(this.stateId);
+    const records = new Map<string, Buffer>();
+    let isComplete = !source.mayHaveGaps(range);
+    for await (const [row, value] of source.rows(range)) {
+      if (value === CORRUPT_VALUE) isComplete = false;
+      else records.set(parseInternalKey(row), value);
+    }
+    if (!isComplete)
+      this.summary.problems.push(
+        'scripts, functions, index definitions and unfinished transactions may be lost',
+      );
+    return records;
+  }
+
+  private addNote(kind: keyof typeof NOTE_PREFIXES, name: Buffer): Promise<void> {
+    this.hasNotes = true;
+    return this.deps.notes.write([{ kind: 'put', key: this.noteKey(kind, name), value: EMPTY }], {
+      sync: false,
+    });
+  }
+
+  private async hasNote(kind: keyof typeof NOTE_PREFIXES, name: Buffer): Promise<boolean> {
+    return this.hasNotes && (await this.deps.notes.get(this.noteKey(kind, name))) !== undefined;
+  }
+
+  private noteKey(kind: keyof typeof NOTE_PREFIXES, name: Buffer): Buffer {
+    return keyInState(this.stateId, Buffer.concat([Buffer.from(NOTE_PREFIXES[kind]), name]));
+  }
+}
+
+/** Restarts the backfill. The new revision is beyond those of the backfill steps that are still in the log. */
+function withBackfill(bytes: Buffer, pendingRequests: number): Buffer {
+  const record = decodeIndexRecord(bytes);
+  const ids = record.catalog.indexes.filter((index) => scannedFieldCount(index) > 0).map(({ id }) => id);
+  const revision = record.revision + pendingRequests + 1;
+  return encodeIndexRecord({ ...record, revision, ...(ids.length > 0 && { backfill: { ids, done: 0 } }) });
+}

@@ -1,0 +1,120 @@
+/**
+ * Opens what is left of a LevelDB database without changing it. LevelDB writes to every database that it opens, so it
+ * gets a *working copy*: a directory with links to the immutable table files, and repaired copies of the other files.
+ */
+
+import { mkdir, symlink, writeFile } from 'node:fs/promises';
+import { basename, join, resolve } from 'node:path';
+import { ClassicLevel } from 'classic-level';
+import { catchCorruption } from '../corruption.js';
+import type { Engine, EngineRange } from './engine.js';
+import { filterTableFiles, listFileNames, parseLogNumber } from './level-check.js';
+import { openLevelEngine } from './level-engine.js';
+import { type CorruptTable, exciseBadBlocks, findCorruptTables, readRemains } from './level-excision.js';
+import { scanLevelLog } from './level-format.js';
+import { isLevelLocked } from './level-lock.js';
+import { type Manifest, readManifest, rewriteManifest } from './level-manifest.js';
+
+/** Open tables are memory-mapped. */
+const OPTIONS = { openFilesMax: 100 };
+
+export interface LevelRemains {
+  readonly tree: Engine;
+  /** The ranges in which rows may be missing or outdated. */
+  readonly lost: readonly EngineRange[];
+  /** The rows that were written after all lost ones, and so cannot be outdated. */
+  readonly newer: Engine | undefined;
+  readonly problems: readonly string[];
+}
+
+/** Like `isLevelLocked`, but leaves the directory unchanged, and works even if CURRENT is lost. */
+export async function isLevelInUse(path: string, scratch: string): Promise<boolean> {
+  if (!(await listFileNames(path)).includes('LOCK')) return false;
+  const probe = join(scratch, 'lock');
+  await mkdir(probe);
+  await symlink(resolve(path, 'LOCK'), join(probe, 'LOCK'));
+  await writeFile(join(probe, 'CURRENT'), '');
+  return isLevelLocked(probe);
+}
+
+/** `onRead` is called with the size of each table that has been verified. */
+export async function openLevelRemains(
+  path: string,
+  scratch: string,
+  onRead: (bytes: number) => void,
+): Promise<LevelRemains> {
+  const copy = join(scratch, 'tree');
+  const original = await readUsableManifest(path);
+  const isRebuilt = original instanceof Error;
+  const problems = await createWorkingCopy(path, copy, isRebuilt ? undefined : original);
+  if (isRebuilt) {
+    problems.push(`${original.message}; the list of tables was rebuilt, so deleted keys may reappear`);
+    await ClassicLevel.repair(copy);
+  }
+  const manifest = await readManifest(copy);
+  const corrupt = await findCorruptTables(manifest, onRead);
+  const lost = corrupt.flatMap(({ lost }) => lost);
+  let newer: Engine | undefined;
+  if (lost.length > 0 && !isRebuilt) {
+    await createWorkingCopy(path, join(scratch, 'newer'), withNewerTables(original, corrupt));
+    newer = await openLevelEngine(join(scratch, 'newer'), OPTIONS);
+  }
+  await exciseBadBlocks(manifest, corrupt);
+  if (isRebuilt) await mergeTables(copy);
+  const tree = await openLevelEngine(copy, OPTIONS);
+  return { tree, lost, newer, problems: problems.concat(corrupt.map(({ reason }) => join(path, reason))) };
+}
+
+/** A truncated MANIFEST looks valid, but names a log that a later one has replaced. */
+async function readUsableManifest(path: string): Promise<Manifest | Error> {
+  const manifest = await readManifest(path).catch(catchCorruption);
+  if (manifest instanceof Error) return manifest;
+  const logs = (await listFileNames(path)).flatMap((name) => parseLogNumber(name) ?? []);
+  const isOutdated = manifest.nextFileNumber === 0 || (logs.length > 0 && !logs.includes(manifest.logNumber));
+  return isOutdated ? new Error(`${manifest.file} is incomplete`) : manifest;
+}
+
+/** Returns the problems of the write-ahead logs. These are cut at the first, which leaves a consistent earlier state. */
+async function createWorkingCopy(
+  path: string,
+  copy: string,
+  manifest: Manifest | undefined,
+): Promise<string[]> {
+  await mkdir(copy);
+  const names = await listFileNames(path);
+  for (const name of filterTableFiles(names)) await symlink(resolve(path, name), join(copy, name));
+  if (manifest !== undefined) {
+    await rewriteManifest({ ...manifest, file: join(copy, basename(manifest.file)) });
+    await writeFile(join(copy, 'CURRENT'), `${basename(manifest.file)}\n`);
+  }
+  const logs = names.filter((name) => (parseLogNumber(name) ?? -1) >= (manifest?.logNumber ?? 0));
+  for (const name of logs.sort((a, b) => parseLogNumber(a)! - parseLogNumber(b)!)) {
+    const bytes = await readRemains(path, name);
+    const [offset] = scanLevelLog(bytes).corruption;
+    await writeFile(join(copy, name), bytes.subarray(0, offset));
+    if (offset !== undefined)
+      return [`${join(path, name)} at offset ${offset}: a record is corrupt or missing`];
+  }
+  return logs.length === 0 ? [`the write-ahead log in ${path} is missing`] : [];
+}
+
+/** A key's newer versions are in shallower levels, and within level 0 in tables with higher numbers. */
+function withNewerTables(manifest: Manifest, corrupt: readonly CorruptTable[]): Manifest {
+  const newer = [...manifest.tables].filter(([number, { level }]) =>
+    corrupt.every(
+      (bad) => level < manifest.tables.get(bad.number)!.level || (level === 0 && number > bad.number),
+    ),
+  );
+  return { ...manifest, tables: new Map(newer) };
+}
+
+/** LevelDB's repair puts all tables into level 0, where lookups would take their numbers for their age. */
+async function mergeTables(path: string): Promise<void> {
+  const database = new ClassicLevel<Buffer, Buffer>(path, {
+    keyEncoding: 'buffer',
+    maxOpenFiles: OPTIONS.openFilesMax,
+  });
+  await database.open();
+  await database.compactRange(Buffer.from([0]), Buffer.alloc(16, 0xff));
+  await database.close();
+}
