@@ -16,9 +16,9 @@ export interface SlotSummary {
   readonly keys: number;
   /** True if the slot has no keys, functions or indexes, and no transaction is about to add any. */
   readonly isEmpty: boolean;
-  /** The id of the latest restore, or 0. */
+  /** The id of the latest restore, or 0, and its phase. */
   readonly restoreId: number;
-  readonly isFenced: boolean;
+  readonly phase: number;
   readonly catalogVersion: number;
 }
 
@@ -105,5 +105,5 @@ function summarize(view: View): SlotSummary {
   const locks = view.internalNames(lockRecordName('')).length;
   const isEmpty =
     keys + catalog.indexes.length + locks === 0 && view.internal(FUNCTIONS_RECORD) === undefined;
-  return { keys, isEmpty, restoreId, isFenced: phase !== RELEASED, catalogVersion: catalog.version };
+  return { keys, isEmpty, restoreId, phase, catalogVersion: catalog.version };
 }

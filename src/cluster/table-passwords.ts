@@ -5,6 +5,12 @@
  */
 import type { TableInfo } from './topology.js';
 
+export type PasswordHashes = Pick<TableInfo, 'passwordHash' | 'olderPasswordHash'>;
+
+export function hashesOf({ passwordHash, olderPasswordHash }: PasswordHashes): PasswordHashes {
+  return { ...(passwordHash && { passwordHash }), ...(olderPasswordHash && { olderPasswordHash }) };
+}
+
 /** Returns the table whose password a client must present to use `table`, or undefined if none is needed. */
 export function passwordSource(table: TableInfo, defaultTable: TableInfo | undefined): TableInfo | undefined {
   if (table.passwordHash !== undefined) return table;

@@ -183,6 +183,9 @@ test('an interrupted restore leaves a closed table, and can be repeated or cance
         );
       }
     assert.equal(fixture.manager.risks().filter(({ kind }) => kind === 'restoring').length, 2);
+    await assert.rejects(fixture.restore(await fixture.capture('old'), 'copy'), /was itself being restored/);
+    // A backup contains the fences, but not PM's mark.
+    await fixture.run(fixture.cluster.api.finish(0, fixture.table('default').restoreId!));
     await fixture.run(cancelLoad(fixture.cluster, 'default'));
     await fixture.restore(second, 'old');
     const contents = [['KEYS', '*'], ['FT._LIST'], ['FUNCTION', 'LIST']];

@@ -164,7 +164,7 @@ export class RestoreSimulation {
   }
 
   startRestore(source: RestoredTable, name: string): Promise<LoadedTable> {
-    return loadTable(this.cluster, source, { name, originalDefault: undefined });
+    return loadTable(this.cluster, source, { name, sharedPassword: undefined });
   }
 
   restore(source: RestoredTable, name: string): Promise<LoadedTable> {

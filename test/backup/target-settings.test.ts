@@ -61,7 +61,7 @@ for (const [title, original, name, tables, expected, users = []] of CASES)
   test(`restoring a table: ${title}`, () => {
     const topology = { clusterId: 'c', epoch: 1, nodes: [], tables, users };
     const choose = (usesTargetAccess: boolean) =>
-      targetSettings(original, topology, { name, originalDefault: SAME, usesTargetAccess }).passwordHash;
+      targetSettings(original, topology, { name, sharedPassword: SAME, usesTargetAccess }).passwordHash;
     if (expected instanceof RegExp) assert.throws(() => choose(false), expected);
     else assert.equal(choose(false), expected);
     assert.equal(choose(true), undefined);
@@ -71,7 +71,7 @@ test('an existing table must have the mode and partitioning of the original', ()
   const topology = { clusterId: 'c', epoch: 1, nodes: [], tables: [OPEN] };
   for (const change of [{ mode: 'async' }, { by: 'range' }] as const)
     assert.throws(
-      () => targetSettings({ ...OPEN, ...change }, topology, { name: 'default', originalDefault: OPEN }),
+      () => targetSettings({ ...OPEN, ...change }, topology, { name: 'default', sharedPassword: OPEN }),
       /but the original is/,
     );
 });

@@ -82,7 +82,7 @@ const EXEMPT: Readonly<Record<string, string>> = {
   rebalance: '--dry-run',
   import: '--skip-modules',
   backup: '--tables --full --keep-days',
-  restore: '--data-dir --to',
+  restore: '--table --as --use-target-access --scratch-dir --data-dir --to',
   'join-token': '--hours',
   'ca issue-admin': '--hours',
   'binlog dump': '--replica --from --json',

@@ -262,13 +262,8 @@ const BACKUPS = section(
 
 const RESTORE_TABLE = section(
   'Restore one table',
-  quote('npx talus restore /mnt/backup --data-dir ./restored'),
-  quoteProcess('restored', 'npx talus start', /ready$/m),
-  type('npx talus status --pm 127.0.0.1:9790', { prints: /127\.0\.0\.1:9700/ }),
-  quote('npx talus export --rdb old.rdb'),
-  quote('npx talus table create old'),
-  quote('npx talus import old.rdb'),
-  type(`redis-cli -p 9221 --user old --pass ${PASSWORD} get greeting`, { prints: /hello/ }),
+  quote('npx talus restore /mnt/backup --table orders --as orders-old', { prints: /verified/ }),
+  type('redis-cli -p 9221 --user orders-old --pass orders-password get greeting', { prints: /hello/ }),
 );
 
 const RESTORE_CLUSTER = section(

@@ -2,7 +2,9 @@
  * The catalog of a backup location: what it holds of each table and of each Raft group (docs/internals/backups.md).
  * These types are stored as JSON. Each group takes a bounded amount of space, however large or old it is.
  */
+
 import type { SecuritySettings } from '../../cluster/backup-status.js';
+import type { PasswordHashes } from '../../cluster/table-passwords.js';
 import type { TableInfo, Topology } from '../../cluster/topology.js';
 import type { Interval } from '../../slot/model/position.js';
 
@@ -17,6 +19,8 @@ export interface Catalog {
   preexisting: number[];
   /** The names of the cluster's tables that are not backed up. */
   omitted: string[];
+  /** The password that protects the tables that have none, even if the default table is not backed up. */
+  sharedPassword?: PasswordHashes | undefined;
   /** The time of the newest restore point, or 0. */
   timeMs: number;
   /** The size of all log packs so far, which is the offset of the next one. */
@@ -33,7 +37,10 @@ export interface UnfinishedSnapshot {
   isAbandoned: boolean;
 }
 
-export type TableSettings = Omit<TableInfo, 'slots' | 'groups' | 'starts' | 'cuts' | 'merges' | 'isDropping'>;
+export type TableSettings = Omit<
+  TableInfo,
+  'slots' | 'groups' | 'starts' | 'cuts' | 'merges' | 'isDropping' | 'restoreId'
+>;
 
 export interface TableHistory {
   readonly timeline: number;
@@ -182,7 +189,16 @@ export function emptyGroup(groupId: number): GroupHistory {
 }
 
 export function settingsOf(table: TableInfo): TableSettings {
-  const { slots: _1, groups: _2, starts: _3, cuts: _4, merges: _5, isDropping: _6, ...settings } = table;
+  const {
+    slots: _1,
+    groups: _2,
+    starts: _3,
+    cuts: _4,
+    merges: _5,
+    isDropping: _6,
+    restoreId: _7,
+    ...settings
+  } = table;
   return settings;
 }
 

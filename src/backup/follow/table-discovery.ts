@@ -1,5 +1,7 @@
 /** Decides which of the cluster's tables a backup follows, and adds the new ones to the catalog. */
+
 import { userTables } from '../../cluster/manager-table.js';
+import { hashesOf } from '../../cluster/table-passwords.js';
 import type { TableInfo, Topology } from '../../cluster/topology.js';
 import { intervalOfGroup } from '../../slot/model/table-layout.js';
 import { type Catalog, emptyTable, settingsOf, type TableHistory } from '../catalog/history.js';
@@ -39,6 +41,7 @@ export class TableDiscovery {
     const dropped = survey.droppedTables.filter(({ tableId }) => !catalog.preexisting.includes(tableId));
     catalog.cluster = cluster;
     catalog.omitted = [];
+    catalog.sharedPassword = hashesOf(tables.find(({ sharesPassword }) => sharesPassword) ?? {});
     for (const info of userTables([...dropped, ...tables])) {
       const table = catalog.tables[this.keyOf(info)];
       if (table !== undefined) table.settings = settingsOf(info);

@@ -7,7 +7,7 @@
  * 3. The slots are emptied. Each restored slot is then written, and read back for comparison.
  * 4. The keys are counted, the fences are released, and PM removes the mark.
  */
-import { decodeFence, FENCE_RECORD, RELEASED } from '../../bulk-load/fence.js';
+import { decodeFence, FENCE_RECORD, LOADING, RELEASED } from '../../bulk-load/fence.js';
 import { isCodeRecord, NOT_EMPTY, type SlotSummary } from '../../bulk-load/steps.js';
 import type { TableInfo, Topology } from '../../cluster/topology.js';
 import { requireRestoreSupport } from '../../pm/restore/table-restores.js';
@@ -53,9 +53,8 @@ export async function loadTable(
   source: RestoredTable,
   options: LoadOptions,
 ): Promise<LoadedTable> {
-  if (source.table.restoreId !== undefined) throw new Error(INCOMPLETE_ORIGINAL);
   const { topology, existing, summaries, restoreId } = await inspectTarget(cluster, options.name);
-  const isInUse = existing !== undefined && existing.restoreId === undefined;
+  const isInUse = existing !== undefined && !isIncomplete(existing, summaries);
   if (isInUse && !summaries.every(({ isEmpty }) => isEmpty)) throw new Error(NOT_EMPTY);
   const desired = { ...targetSettings(source.table, topology, options), restoreId };
   const slotsInUse = isInUse ? new TargetSlots(cluster, topology, existing.tableId, restoreId) : undefined;
@@ -86,13 +85,19 @@ export async function loadTable(
 export async function cancelLoad(cluster: TargetCluster, name: string): Promise<void> {
   const { topology, existing, summaries, restoreId } = await inspectTarget(cluster, name);
   if (existing === undefined) throw new Error(`table ${JSON.stringify(name)} does not exist`);
-  if (existing.restoreId !== undefined) {
+  if (isIncomplete(existing, summaries)) {
     const target = await begin(cluster, { ...existing, restoreId }, existing);
     await target.broadcast('reset');
     return finish(cluster, target);
   }
-  if (!summaries.some(({ isFenced }) => isFenced)) throw new Error(`table ${name} is not being restored`);
+  if (summaries.every(({ phase }) => phase === RELEASED))
+    throw new Error(`table ${name} is not being restored`);
   await new TargetSlots(cluster, topology, existing.tableId, restoreId).broadcast('release');
+}
+
+/** If a whole cluster was restored to a time at which the table was being loaded, only its fences show that. */
+function isIncomplete({ restoreId }: TableInfo, summaries: readonly SlotSummary[]): boolean {
+  return restoreId !== undefined || summaries.some(({ phase }) => phase === LOADING);
 }
 
 interface Inspection {

@@ -3,20 +3,18 @@
  * a restore never replaces a password that clients may be using.
  */
 import { databaseNumber } from '../../cluster/databases.js';
-import { passwordSource } from '../../cluster/table-passwords.js';
+import { hashesOf, type PasswordHashes } from '../../cluster/table-passwords.js';
 import { DEFAULT_TABLE_ID, type TableInfo, type Topology } from '../../cluster/topology.js';
 import { DEFAULT_TABLE_NAME } from '../../pm/model.js';
 
 export interface TargetOptions {
   /** The name of the restored table. */
   readonly name: string;
-  /** The default table as of the restore point, whose password may have protected the original. */
-  readonly originalDefault: TableInfo | undefined;
+  /** The password that protected the original if it had none of its own. */
+  readonly sharedPassword: PasswordHashes | undefined;
   /** Accepts whatever protection the name has in the target cluster, instead of that of the original. */
   readonly usesTargetAccess?: boolean;
 }
-
-type Passwords = Pick<TableInfo, 'passwordHash' | 'olderPasswordHash'>;
 
 /** Returns the table to request from PM. Without a password, it keeps the one that it has in the cluster. */
 export function targetSettings(original: TableInfo, topology: Topology, options: TargetOptions): TableInfo {
@@ -39,16 +37,16 @@ function choosePasswords(
   original: TableInfo,
   existing: TableInfo | undefined,
   { tables, users = [] }: Topology,
-  { name, originalDefault }: TargetOptions,
-): Passwords {
+  { name, sharedPassword }: TargetOptions,
+): PasswordHashes {
   const [from, to] = [aclName(original.name), aclName(name)];
   const outsider = users.find((user) => user.tables?.includes(to) && !user.tables.includes(from));
   if (outsider !== undefined) refuse(`ACL user ${outsider.name} may use it, but not the original`);
-  const source = passwordSource(original, originalDefault);
+  const source = original.passwordHash === undefined ? sharedPassword : original;
   if (source?.passwordHash === undefined) return {};
   const defaultTable = tables.find(({ tableId }) => tableId === DEFAULT_TABLE_ID);
   const isDatabase = /^\d+$/.test(to);
-  const hadDefaultPassword = databaseNumber(source) !== undefined;
+  const hadDefaultPassword = source !== original || databaseNumber(original) !== undefined;
   if (isDatabase && !hadDefaultPassword)
     refuse('it belongs to the default user, but the original had a password of its own');
   const current = isDatabase ? defaultTable : existing;
@@ -62,12 +60,11 @@ function choosePasswords(
     if (users.some((user) => user.name === DEFAULT_TABLE_NAME))
       refuse('the ACL rules of the default user would not apply to it');
   }
-  const { passwordHash, olderPasswordHash } = source;
-  return { passwordHash, ...(olderPasswordHash && { olderPasswordHash }) };
+  return hashesOf(source);
 }
 
 /** Hashes are salted, so this is false if the same password was set twice. */
-function hasPasswordOf(table: TableInfo | undefined, source: TableInfo): boolean {
+function hasPasswordOf(table: TableInfo | undefined, source: PasswordHashes): boolean {
   return table?.passwordHash === source.passwordHash;
 }
 

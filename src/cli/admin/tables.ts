@@ -10,9 +10,9 @@ import { type Command, Option } from 'commander';
 import { decodeSecret, readSecretFile } from '../../runtime/config-parsing.js';
 import { plural } from '../../util/plural.js';
 import { addClientOptions, formatTable, integerOption, withAdminClient } from '../common/admin-client.js';
+import { registerCancelRestore } from '../data-transfer/restore-table.js';
 import { formatEnumName, formatReplicaCount, tableJson } from '../diagnostics/status.js';
 import { addWaitOptions, reportOperation, type WaitOptions } from './operations.js';
-import { registerCancelRestore } from './restore-table.js';
 import { formatLimit, registerTableLimit } from './table-limit.js';
 import { registerTableReplicas } from './table-replicas.js';
 

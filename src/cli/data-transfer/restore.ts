@@ -1,4 +1,4 @@
-/** Implements `talus restore`, which creates a single-node cluster from a backup. */
+/** Implements `talus restore`, which creates a single-node cluster from a backup, or restores one table. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
@@ -11,23 +11,38 @@ import {
   type TargetOptions,
   undoOnFailure,
 } from './restore-job.js';
+import { addRestoreTableOptions, type RestoreTableOptions, restoreTable } from './restore-table.js';
 
-interface RestoreOptions extends TargetOptions {
-  readonly dataDir: string;
+interface RestoreOptions extends RestoreTableOptions {
+  readonly dataDir?: string;
+  readonly table?: string;
 }
 
 export function registerRestore(program: Command): void {
   const command = program
     .command('restore <location>')
-    .description('restore a backup into a new data directory, as a single-node cluster')
-    .requiredOption('--data-dir <dir>', 'directory to restore into; must be empty or not exist');
-  addTargetOptions(command).action((location: string, options: RestoreOptions) =>
-    withLocation(location, (opened) => restoreCluster(opened, options)),
-  );
+    .description(
+      'restore a backup into a new data directory as a single-node cluster, or one table into the running cluster',
+    )
+    .option('--data-dir <dir>', 'directory to restore into; must be empty or not exist');
+  addRestoreTableOptions(addTargetOptions(command));
+  command.action((location: string, options: RestoreOptions) => {
+    const { dataDir, table } = options;
+    if (table !== undefined) return withLocation(location, (opened) => restoreTable(opened, table, options));
+    if (dataDir !== undefined)
+      return withLocation(location, (opened) => restoreCluster(opened, dataDir, options));
+    throw new Error(
+      'specify --data-dir to restore a cluster, or --table to restore one table into the running cluster',
+    );
+  });
 }
 
-async function restoreCluster(opened: BackupLocation, options: RestoreOptions): Promise<void> {
-  const directory = expandPath(options.dataDir);
+async function restoreCluster(
+  opened: BackupLocation,
+  dataDir: string,
+  options: TargetOptions,
+): Promise<void> {
+  const directory = expandPath(dataDir);
   if (contentsOf(directory).length > 0)
     throw new Error(`${directory} is not empty: restore into an empty or new directory`);
   const { restoreDirectory } = await import('../../backup/restore/data-directory.js');

@@ -6,6 +6,7 @@
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import { TABLE_RESTORE_LEVEL } from '../../cluster/features.js';
 import { toTableLimit } from '../../cluster/table-limit.js';
+import { hashesOf } from '../../cluster/table-passwords.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Log } from '../../runtime/env.js';
 import { comparePositions } from '../../slot/model/position.js';
@@ -107,11 +108,10 @@ function requireRestore(table: TableInfo | undefined, restoreId: number | undefi
 }
 
 function restoredSettings(desired: TableInfo): Partial<TableInfo> {
-  const { restoreId, passwordHash, olderPasswordHash, sizeLimitBytes, evictionPolicy } = desired;
+  const { restoreId, sizeLimitBytes, evictionPolicy } = desired;
   return {
     ...(restoreId && { restoreId }),
-    ...(passwordHash && { passwordHash }),
-    ...(olderPasswordHash && { olderPasswordHash }),
+    ...hashesOf(desired),
     ...toTableLimit(sizeLimitBytes ?? 0, evictionPolicy),
   };
 }
