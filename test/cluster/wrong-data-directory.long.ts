@@ -150,7 +150,8 @@ test('a node whose only replica of a slot is corrupt does not start, reports the
   const intact = await readFile(segment);
   const config = ['node', '--config', join(directory, 'node.yaml')];
   const corrupted = Buffer.from(intact);
-  corrupted[60]! ^= 1;
+  // This is in the replica's descriptor, which no later frame supersedes.
+  corrupted[50]! ^= 1;
   await writeFile(segment, corrupted);
   const outcome = await runTalus(...config);
   assert.match(outcome.stderr, /only replica of slot 0 of table 0|no other replica; slot 0 of table 0/);

@@ -71,7 +71,7 @@ function* formatSummary({ problems, slots, unassigned }: SalvageSummary): Iterab
   const affected = slots.filter(hasLosses);
   for (const slot of affected) yield* formatSlot(slot);
   for (const { state, keys, range, sampleKeys } of unassigned)
-    yield `unassigned: ${plural(keys, 'key')} (range ${range}) such as ${sampleKeys.join(', ')}; to keep them, add --assign ${state}=<table>:<slot>`;
+    yield `unassigned: ${plural(keys, 'key')} in range ${range} [${sampleKeys.join(', ')}]; to keep this data, add --assign ${state}=<table>:<slot>`;
   yield `intact: ${slots.length - affected.length} of ${plural(slots.length, 'slot')}`;
 }
 

@@ -107,6 +107,8 @@ export interface CorruptReplicasDeps {
 }
 
 export class CorruptReplicas {
+  /** True if the node started without the descriptors of some members, whose removal it therefore cannot follow. */
+  private hadMissingMembers = false;
   private readonly byGroup = new Map<number, CorruptReplica>();
 
   constructor(
@@ -156,14 +158,15 @@ export class CorruptReplicas {
     this.releaseReplacedEngines();
   }
 
-  async afterRecovery(): Promise<void> {
+  async afterRecovery(view: TopologyView, nodeId: number): Promise<void> {
+    this.hadMissingMembers = this.lostMembers(view, nodeId).some(({ groupId }) => !this.byGroup.has(groupId));
     await this.deps.corruptionLog?.retain([...this.all]);
     this.releaseReplacedEngines();
   }
 
-  /** A replaced engine may hold the last copy of any quarantined replica's data, but of no other. */
+  /** A replaced engine may hold the last copy of a quarantined or missing member's data, but of no other. */
   private releaseReplacedEngines(): void {
-    if (this.size === 0) void this.deps.engineRepair?.deleteReplacedEngines();
+    if (this.size === 0 && !this.hadMissingMembers) void this.deps.engineRepair?.deleteReplacedEngines();
   }
 
   /**

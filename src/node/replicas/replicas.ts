@@ -211,7 +211,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
       this.lastReplicaId,
     );
     this.corrupt.requireRecoverable(view, nodeId, this.byGroup.size);
-    await this.corrupt.afterRecovery();
+    await this.corrupt.afterRecovery(view, nodeId);
     this.splitMergeApplier.start();
   }
 

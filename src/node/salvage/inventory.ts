@@ -126,7 +126,6 @@ export class Inventory {
   async describeUnassigned(): Promise<readonly UnassignedState[]> {
     const described: UnassignedState[] = [];
     for (const { stateId, meta, interval } of this.unassigned) {
-      if (meta!.keys === 0) continue;
       const records = { ...stateRange(stateId), to: recordRangeEnd(stateId), keysOnly: true } as const;
       const sampleKeys = await readFirstRows(this.source.engine, records, SAMPLE_KEYS, (row) =>
         quoted(parseRecordKey(row).key),
