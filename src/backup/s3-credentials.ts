@@ -32,6 +32,9 @@ const RETRY_MS = 250;
 const RETRY_WINDOW_MS = 10_000;
 /** The hosts that the SDK contacts over plain HTTP for a container's credentials. */
 const SDK_CONTAINER_HOST = /^(?:localhost|127\.[\d.]+|\[::1\]|169\.254\.170\.23?|\[fd00:ec2::23\])$/;
+/** The settings with which a profile names a source of credentials. */
+const CREDENTIAL_SETTING =
+  /^(?:aws_(?:access_key_id|secret_access_key)|credential_(?:process|source)|source_profile|web_identity_token_file|sso_(?:account_id|role_name))$/;
 
 export class AwsCredentials {
   private cached: AwsKeys | undefined;
@@ -67,13 +70,14 @@ export class AwsCredentials {
 
   private async loadWithRetries(): Promise<AwsKeys> {
     const { AWS_PROFILE } = process.env;
+    const profile = await loadProfile();
     // The SDK would skip a misspelled profile, and use the machine's role instead.
-    if ((await loadProfile()) === undefined && AWS_PROFILE)
+    if (profile === undefined && AWS_PROFILE)
       throw new Error(`AWS_PROFILE=${AWS_PROFILE} is not defined in ${profilePaths().join(' or ')}`);
     const deadlineMs = this.env.wallMs() + RETRY_WINDOW_MS;
     for (let attempt = 1; ; attempt++) {
       try {
-        return await loadKeys();
+        return await loadKeys(profile);
       } catch (error) {
         if (attempt === ATTEMPTS || !isTransient(error as SdkError) || this.env.wallMs() >= deadlineMs)
           throw new Error(describeSdkError(error as SdkError), { cause: error });
@@ -139,9 +143,10 @@ async function readToken(path: string | undefined): Promise<string | undefined> 
   return path ? readFile(path).then((bytes) => decodeText(bytes).trim()) : undefined;
 }
 
-async function loadKeys(): Promise<AwsKeys> {
-  const [{ defaultProvider }, { externalDataInterceptor }] = await Promise.all([
+async function loadKeys(profile: Profile = {}): Promise<AwsKeys> {
+  const [{ defaultProvider }, { fromIni }, { externalDataInterceptor }] = await Promise.all([
     import('@aws-sdk/credential-provider-node'),
+    import('@aws-sdk/credential-provider-ini'),
     import('@smithy/core/config'),
   ]);
   const { env } = process;
@@ -154,7 +159,7 @@ async function loadKeys(): Promise<AwsKeys> {
     ),
   );
   if (webToken) externalDataInterceptor.interceptToken(env.AWS_WEB_IDENTITY_TOKEN_FILE!, webToken);
-  const provider = defaultProvider({
+  const options = {
     timeout: REQUEST_TIMEOUT_MS,
     maxRetries: 0,
     roleSessionName: env.AWS_ROLE_SESSION_NAME ?? 'talus-backup',
@@ -163,17 +168,22 @@ async function loadKeys(): Promise<AwsKeys> {
       requestHandler: { requestTimeout: REQUEST_TIMEOUT_MS, throwOnRequestTimeout: true },
     },
     ...(fileToken && { awsContainerAuthorizationToken: fileToken, awsContainerAuthorizationTokenFile: '' }),
-  });
-  return provider().catch((error: SdkError) => {
+  };
+  // If the profile's source failed, the default chain would go on to the machine's role, which is another identity.
+  if (Object.keys(profile).some((key) => CREDENTIAL_SETTING.test(key))) return fromIni(options)();
+  return defaultProvider(options)().catch((error: SdkError) => {
     const url = plainContainerUrl();
     if (url === undefined || error.$fault !== undefined) throw error;
-    return fetchContainerKeys(url, fileToken ?? env.AWS_CONTAINER_AUTHORIZATION_TOKEN);
+    if (!env.AWS_CONTAINER_AUTHORIZATION_TOKEN && !env.AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE)
+      return fetchContainerKeys(url);
+    const message = `the container's token cannot be sent to ${url.origin} unencrypted: use HTTPS or a loopback address in AWS_CONTAINER_CREDENTIALS_FULL_URI`;
+    throw Object.assign(new Error(message), { $fault: 'client' });
   });
 }
 
 /**
  * Returns the container credentials URL if it is one that Talus supports but the SDK does not: plain HTTP to
- * another host, such as a Docker Compose sidecar.
+ * another host, such as a Docker Compose sidecar that needs no token.
  */
 function plainContainerUrl(): URL | undefined {
   const { AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: relative, AWS_CONTAINER_CREDENTIALS_FULL_URI: full } =
@@ -183,9 +193,9 @@ function plainContainerUrl(): URL | undefined {
   return SDK_CONTAINER_HOST.test(url.hostname) ? undefined : url;
 }
 
-async function fetchContainerKeys(url: URL, token: string | undefined): Promise<AwsKeys> {
+async function fetchContainerKeys(url: URL): Promise<AwsKeys> {
   const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
-  const response = await fetch(url, { signal, headers: token ? { authorization: token } : {} });
+  const response = await fetch(url, { signal });
   const body = (response.ok ? await response.json() : {}) as Profile;
   if (!body.AccessKeyId || !body.SecretAccessKey)
     throw new Error(`${url.origin} responded with status ${response.status} and returned no credentials`);

@@ -20,8 +20,9 @@ export interface S3Settings {
   readonly endpoint: string | undefined;
 }
 
-/** Applies until the server has accepted a request, so that a wrong address fails quickly. */
+/** These two limits apply until the server has accepted a request, so that a wrong address fails quickly. */
 const ATTEMPTS = 5;
+const FIRST_CONTACT_MS_MAX = 15_000;
 const OUTAGE_MS_MAX = 300_000;
 const RETRY_MS = 250;
 const RETRY_MS_MAX = 4000;
@@ -80,7 +81,7 @@ export class S3Store implements BackupStore {
     this.location ??= Promise.all([resolveRegion(), this.settings.endpoint ?? resolveEndpoint()]);
     const [region, endpoint] = await this.location;
     const base = bucketUrl({ ...this.settings, region, endpoint });
-    const deadlineMs = this.env.wallMs() + OUTAGE_MS_MAX;
+    const startedMs = this.env.wallMs();
     let hasReloadedKeys = false;
     for (let attempt = 1; ; attempt++) {
       const { status, body, reason } = await this.sendOnce(request, base, region);
@@ -89,22 +90,25 @@ export class S3Store implements BackupStore {
         this.credentials.invalidate();
         continue;
       }
-      if (body !== undefined) {
+      const isMissing = status === NOT_FOUND && !reason.includes('NoSuchBucket');
+      if (body !== undefined || (isMissing && request.key !== '' && request.method !== 'PUT')) {
         this.health = 'up';
         return body;
       }
-      const isMissing = status === NOT_FOUND && !reason.includes('NoSuchBucket');
-      if (isMissing && request.key !== '' && request.method !== 'PUT') return undefined;
       const isRetryable = status === 0 || status >= SERVER_ERROR || TRANSIENT.test(reason);
       const failure = `${request.method} ${base.href}${request.key}: ${reason}`;
-      const hasTime = attempt < ATTEMPTS || (this.health !== 'unknown' && this.env.wallMs() < deadlineMs);
-      if (!isRetryable || !hasTime) throw new Error(failure);
+      if (!isRetryable || !this.mayRetry(attempt, this.env.wallMs() - startedMs)) throw new Error(failure);
       if (attempt === ATTEMPTS && this.health === 'up') {
         this.health = 'down';
         this.note(`${failure}; retrying for up to ${OUTAGE_MS_MAX / 1000} seconds`);
       }
       await pause(this.env, Math.min(RETRY_MS * 2 ** attempt, RETRY_MS_MAX));
     }
+  }
+
+  private mayRetry(attempts: number, elapsedMs: number): boolean {
+    if (this.health === 'unknown') return attempts < ATTEMPTS && elapsedMs < FIRST_CONTACT_MS_MAX;
+    return attempts < ATTEMPTS || elapsedMs < OUTAGE_MS_MAX;
   }
 
   private async sendOnce(

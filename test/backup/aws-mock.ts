@@ -46,6 +46,8 @@ export class AwsMock {
   outages = 0;
   /** The bucket returns these errors, one for each request, before it works again. */
   readonly bucketErrors: (readonly [status: number, xml: string])[] = [];
+  /** This many of the next requests lose their connection halfway through the response. */
+  resets = 0;
   region = 'us-east-1';
   url = '';
 
@@ -74,6 +76,8 @@ export class AwsMock {
     const { pathname } = new URL(request.url!, this.url);
     const end = (status: number, text: string | Buffer = ''): void =>
       void response.writeHead(status).end(text);
+    if (this.resets-- > 0)
+      return void response.writeHead(200, { 'content-length': 2 }).write('x', () => response.destroy());
     if (pathname.startsWith('/kept/')) return this.replyBucket(request, pathname, body, end);
     this.credentialRequests.push(`${request.method} ${pathname}`);
     if (this.outages-- > 0) return end(503);
@@ -84,6 +88,7 @@ export class AwsMock {
       if (request.headers['x-aws-ec2-metadata-token'] !== TOKEN) return end(401);
       return end(200, pathname.endsWith(ROLE) ? JSON.stringify({ ...pair, Token: 'session' }) : `${ROLE}\n`);
     }
+    if (pathname === '/sidecar') return end(200, JSON.stringify(pair));
     if (pathname === '/container')
       return request.headers.authorization === TOKEN
         ? end(200, JSON.stringify({ ...pair, Token: 'session' }))

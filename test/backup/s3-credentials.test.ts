@@ -7,7 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { openBackupStore } from '../../src/backup/open-store.js';
-import { AwsCredentials } from '../../src/backup/s3-credentials.js';
+import { AwsCredentials, resolveEndpoint } from '../../src/backup/s3-credentials.js';
 import { bucketUrl } from '../../src/backup/s3-store.js';
 import type { BackupStore } from '../../src/backup/store.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
@@ -29,6 +29,11 @@ async function fileWith(context: TestContext, content: string | Buffer): Promise
   const path = join(temporaryDirectory(context), 'file');
   await writeFile(path, content);
   return path;
+}
+
+/** The mock's address in a form that the SDK does not recognize as loopback. */
+function unrecognizedUrl({ url }: AwsMock): string {
+  return url.replace('127.0.0.1', '[::ffff:127.0.0.1]');
 }
 
 async function putAndGet(variables: Readonly<Record<string, string>>): Promise<void> {
@@ -146,8 +151,7 @@ test('every credentials service is retried after a 503', async (context) => {
   for (const source of [
     {},
     container(aws.url),
-    // The mock again, under a name that the SDK does not recognize as loopback.
-    container(aws.url.replace('127.0.0.1', '[::ffff:127.0.0.1]')),
+    { AWS_CONTAINER_CREDENTIALS_FULL_URI: `${unrecognizedUrl(aws)}/sidecar` },
     { AWS_WEB_IDENTITY_TOKEN_FILE: token, AWS_ROLE_ARN: 'arn:aws:iam::1:role/x' },
   ]) {
     aws.outages = 3;
@@ -199,4 +203,54 @@ test('an empty session token counts as none', async (context) => {
   const aws = await AwsMock.start(context);
   setAwsVariables({ ...aws.variables, ...STATIC_KEYS, AWS_SESSION_TOKEN: '' });
   assert.equal((await new AwsCredentials(realEnv).keys()).sessionToken, undefined);
+});
+
+test("a profile whose credentials cannot be loaded does not fall back to the machine's role", async (context) => {
+  const aws = await AwsMock.start(context);
+  for (const [settings, reason] of [
+    ['credential_process = echo the vault is sealed >&2 && false', /the vault is sealed/],
+    ['credential_process = echo nonsense', /invalid JSON/],
+    ['role_arn = arn:aws:iam::1:role/x\nsource_profile = missing', /missing/],
+    ['aws_access_key_id = KEY1', /failed to load S3 credentials/],
+  ] as const) {
+    const AWS_CONFIG_FILE = await fileWith(context, `[default]\n${settings}\n`);
+    await assert.rejects(putAndGet({ ...aws.variables, AWS_CONFIG_FILE }), reason);
+  }
+  assert.deepEqual(aws.credentialRequests, []);
+  await putAndGet({
+    ...aws.variables,
+    AWS_CONFIG_FILE: await fileWith(context, '[default]\noutput = json\n'),
+  });
+});
+
+test("the container's token is not sent to another host over plain HTTP", async (context) => {
+  const aws = await AwsMock.start(context);
+  const variables = {
+    ...aws.variables,
+    AWS_CONTAINER_CREDENTIALS_FULL_URI: `${unrecognizedUrl(aws)}/container`,
+  };
+  for (const token of [
+    { AWS_CONTAINER_AUTHORIZATION_TOKEN: 'a-token' },
+    { AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: await fileWith(context, 'a-token') },
+  ])
+    await assert.rejects(putAndGet({ ...variables, ...token }), /use HTTPS/);
+  assert.deepEqual(aws.credentialRequests, []);
+});
+
+test("the endpoint comes from the profile's services section, or else from the profile", async (context) => {
+  const aws = await AwsMock.start(context);
+  for (const settings of [
+    `endpoint_url = ${aws.url}`,
+    `endpoint_url = ${aws.url}/other\nservices = own\n[services own]\ns3 =\n  endpoint_url = ${aws.url}`,
+  ]) {
+    setAwsVariables({
+      ...aws.variables,
+      ...STATIC_KEYS,
+      AWS_CONFIG_FILE: await fileWith(context, `[default]\n${settings}\n`),
+    });
+    // Nothing is sent, because a regression would send it to AWS.
+    assert.equal(await resolveEndpoint(), aws.url);
+  }
+  process.env.AWS_IGNORE_CONFIGURED_ENDPOINT_URLS = 'true';
+  assert.equal(await resolveEndpoint(), undefined);
 });

@@ -3,7 +3,7 @@
  * verifies signatures.
  */
 import assert from 'node:assert/strict';
-import { mkdir, readdir } from 'node:fs/promises';
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { openBackupStore } from '../../src/backup/open-store.js';
@@ -53,6 +53,15 @@ for (const [storeName, open] of Object.entries(STORES)) {
     for (let at = 0; at < MANY; at += 50)
       await Promise.all(names.slice(at, at + 50).map((name) => store.put(name, bytes)));
     assert.deepEqual(await store.list('packs/'), [...names, 'packs/other']);
+    assert.deepEqual(await store.list('packs/', names[9]), [...names.slice(10), 'packs/other']);
+    await store.put('packs/other', Buffer.from('replaced'));
+    for (const [at, expected] of [
+      [1, 'epl'],
+      [6, 'ed'],
+      [20, ''],
+    ] as const)
+      assert.equal(String(await store.get('packs/other', { at, bytes: 3 })), expected);
+    assert.equal(await store.get('packs/none', { at: 1, bytes: 3 }), undefined);
   });
 }
 
@@ -99,4 +108,13 @@ test('a file that cannot be written leaves nothing behind, and the error names i
   await mkdir(join(directory, 'packs', 'a', 'b'), { recursive: true });
   await assert.rejects(store.put('packs/a', Buffer.from('x')), /failed to write .*packs\/a: E/);
   assert.deepEqual(await readdir(join(directory, 'packs')), ['a']);
+});
+
+test('the temporary file of a killed process can be listed and removed', async (context) => {
+  const directory = temporaryDirectory(context);
+  const store = openBackupStore(directory, realEnv);
+  await mkdir(join(directory, 'packs'));
+  await writeFile(join(directory, 'packs', 'a.123.tmp'), 'half');
+  for (const name of await store.list('packs/')) await store.remove(name);
+  assert.deepEqual(await readdir(join(directory, 'packs')), []);
 });
