@@ -163,6 +163,19 @@ groups:
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "New TLS connections fail once the certificate has expired. Replace its files, which the process reloads without a restart. If they have been replaced already, check the process's log for a reload error."
+      - alert: TalusBackupLate
+        expr: time() - max(talus_last_backup_timestamp_seconds > 0) > 2 * max(talus_backup_interval_seconds > 0) + 900
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The continuous backup has stopped: the newest restore point is {{ $value | humanizeDuration }} old"
+          description: "Later writes cannot be restored. Run `talus backup schedule` on the machine that takes the backups, and read the service's log."
+      - alert: TalusBackupGap
+        expr: max(talus_backup_gaps) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The continuous backup has a gap"
+          description: "A table cannot be restored to some recent times. `talus status` shows the table, the times and the reason."
       - alert: TalusBackupStale
         expr: time() - max(talus_last_backup_timestamp_seconds > 0) > 26 * 3600
         for: 10m
@@ -176,4 +189,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "No backup of the cluster has completed"
-          description: "Replication does not protect against accidental deletion. Schedule `talus backup`, or remove this alert if the data can be recreated."
+          description: "Replication does not protect against accidental deletion. Run `talus backup schedule`, or remove this alert if the data can be recreated."

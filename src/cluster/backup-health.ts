@@ -3,18 +3,9 @@
  * nodes, which store the report and pass it on to PM. PM sends the newest one to the nodes that lack it.
  */
 import { plural } from '../util/plural.js';
+import type { BackupGap, BackupStatus } from './backup-status.js';
 
-export interface BackupGap {
-  readonly table: string;
-  readonly fromMs: number;
-  readonly toMs: number;
-  readonly reason: string;
-}
-
-export interface BackupReport {
-  readonly throughMs: number;
-  readonly intervalMs: number;
-  readonly gaps: readonly BackupGap[];
+export interface BackupReport extends BackupStatus {
   /** When a node received the report. A later report replaces an earlier one. */
   readonly receivedMs: number;
 }

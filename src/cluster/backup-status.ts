@@ -17,10 +17,20 @@ export interface BackupGap {
   readonly reason: string;
 }
 
-/** The settings of a node that make it more secure than the defaults. */
+/**
+ * The settings of a node that make it more secure than a new one, without any secrets. `protected-mode` and
+ * `enable-debug-command` are absent because their defaults are the strictest values.
+ */
 export interface SecuritySettings {
   readonly clientTls: boolean;
   readonly clientTlsNames: readonly string[];
+  /** The certificate for clients is not from the cluster's CA. */
+  readonly ownClientCertificate: boolean;
+  readonly mutualTls: boolean;
+  readonly adminTokenRequired: boolean;
+  readonly sentinelPassword: boolean;
+  /** The node does not listen on all interfaces. */
+  readonly singleInterface: boolean;
 }
 
 export interface ClusterDescription {
@@ -35,5 +45,14 @@ export function strictestSecurity(descriptions: readonly ClusterDescription[]): 
   const all = descriptions.flatMap(({ security }) => security ?? []);
   if (all.length === 0) return undefined;
   const names = new Set(all.flatMap(({ clientTlsNames }) => clientTlsNames));
-  return { clientTls: all.some(({ clientTls }) => clientTls), clientTlsNames: [...names].sort() };
+  const onAny = (key: keyof SecuritySettings): boolean => all.some((security) => security[key]);
+  return {
+    clientTlsNames: [...names].sort(),
+    clientTls: onAny('clientTls'),
+    ownClientCertificate: onAny('ownClientCertificate'),
+    mutualTls: onAny('mutualTls'),
+    adminTokenRequired: onAny('adminTokenRequired'),
+    sentinelPassword: onAny('sentinelPassword'),
+    singleInterface: onAny('singleInterface'),
+  };
 }

@@ -327,7 +327,7 @@ class NodeProcess {
     return startNodeHttp(this.env, this.config.host, this.ports.http, this.node, stats, {
       disk,
       certificates: () => ({ cluster: this.security.tls, client: this.clientTls?.current() }),
-      completedBackupMs: () => this.backups.completedBackupMs,
+      backups: this.backups,
     });
   }
 
@@ -388,6 +388,7 @@ class NodeProcess {
           address: advertisedAddress(config),
           onOutdated: (reason) => this.fatal(new Error(reason)),
           activity: () => this.activity.take(),
+          backups: this.backups,
           respTlsFingerprint: () => this.clientTls && fingerprintOf(this.clientTls.current()),
         });
         return this.placement;
@@ -466,7 +467,7 @@ class NodeProcess {
         reader: createBackupReader(() => this.node as Node | undefined),
         describe: () => describeNode(config),
         onBackup: () => this.backups.onBackup(),
-        onBackupCompleted: (throughMs: number) => this.backups.onBackupCompleted(throughMs),
+        onStatus: this.backups.onStatus,
       },
       followPm,
       beginManager: initializeManager,

@@ -64,7 +64,7 @@ export function buildInitialState(topology: Topology, options: InitialMetadataOp
  */
 const EPOCHS_SKIPPED = 10_000;
 const IDS_SKIPPED = 1000;
-const GROUP_IDS_SKIPPED = 1_000_000;
+export const GROUP_IDS_SKIPPED = 1_000_000;
 const INCARNATIONS_SKIPPED = 100;
 
 /** Returns the topology with the highest epoch, which supersedes all older topologies of the same cluster. */

@@ -111,6 +111,10 @@ export class MonitoredCluster {
     return client.query(...command).finally(() => client.close());
   }
 
+  get clientOptions(): Record<string, unknown> {
+    return { pm: this.pmAddresses.split(','), clusterTokenFile: this.tokenFile };
+  }
+
   private get pmAddresses(): string {
     const length = this.options.separatePm ? 1 : Math.min(REPLICAS, this.options.nodes);
     return Array.from({ length }, (_, at) => `127.0.0.1:${this.port(at + 1, 'manager-port')}`).join();

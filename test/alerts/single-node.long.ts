@@ -9,6 +9,7 @@ import { createCa, issueServerCertificate } from '../../src/join/certificate-aut
 import { reasonMissing } from '../../testkit/debian.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { eventually } from '../../testkit/wait.js';
+import { reportGap } from '../backup/report-gap.js';
 import { MonitoredCluster } from './monitored-cluster.js';
 import { assertAlerts } from './prometheus.js';
 
@@ -26,6 +27,9 @@ test('slow commands, backpressure, missing backups and an old certificate', { sk
   });
   await cluster.ready();
   await prometheus.expect('never backed up', { minutes: 27 * 60 });
+  await reportGap(cluster.port(1, 'peer-port'), cluster.clientOptions);
+  await prometheus.expect('backup gap', { minutes: 2 * 60 });
+  await prometheus.expect('continuous backup stopped after a gap', { minutes: 3 * 60 });
   await cluster.talus('backup', join(group.directory, 'backup'));
   await prometheus.expect('healthy', { minutes: 25 * 60 });
   await prometheus.expect('backups stopped', { minutes: 27 * 60 });

@@ -36,6 +36,8 @@ export const STATES = {
   'slow commands': { warning: ['TalusSlow'] },
   'checkpoints behind': { warning: ['TalusWriteBackpressure'] },
   'never backed up': { warning: ['TalusNoBackup'] },
+  'backup gap': { warning: ['TalusBackupGap'] },
+  'continuous backup stopped after a gap': { warning: ['TalusBackupGap', 'TalusBackupLate'] },
   'backups stopped': { warning: ['TalusBackupStale'] },
   'old certificate': { warning: ['TalusCertificateExpiring'] },
   'disk filling': { warning: ['TalusDiskFilling', 'TalusTableGrowingFast'] },

@@ -121,9 +121,9 @@ const LONG_RUNNING_LINES: readonly Line[] = [
 
 /**
  * The options of `talus node`, `pm` and `start` are settings, which config.test.ts covers.
- * init-and-join.test.ts and deploy/ca-rotation.long.ts cover the others.
+ * init-and-join.test.ts, deploy/ca-rotation.long.ts and deploy/service.long.ts cover the others.
  */
-const RUN_PROCESSES = ['start', 'node', 'pm', 'init', 'join', 'join-token', 'ca rotate'];
+const RUN_PROCESSES = ['start', 'node', 'pm', 'init', 'join', 'join-token', 'ca rotate', 'backup schedule'];
 /** The options for connecting to PM, which the other lines already depend on. */
 const COMMON = ['pm', 'credential', 'cluster-token-file', 'tls-cert-file', 'tls-key-file', 'tls-ca-file'];
 

@@ -83,6 +83,7 @@ const EXEMPT: Readonly<Record<string, string>> = {
   import: '--skip-modules',
   backup: '--tables --full --keep-days',
   restore: '--table --as --use-target-access --scratch-dir --data-dir --to',
+  'backup schedule': '--every --keep-days --tables --check --remove --json',
   'join-token': '--hours',
   'ca issue-admin': '--hours',
   'binlog dump': '--replica --from --json',

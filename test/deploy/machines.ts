@@ -59,6 +59,8 @@ export function makeNetwork(addresses: readonly string[]): string {
     ${overlay('/etc', 'etc')}
     ${overlay('/var/lib', 'lib')}
     ${overlay('/mnt', 'mnt')}
+    # Hides the host's systemd from systemctl.
+    if [ -d /run/systemd ]; then mount -t tmpfs tmpfs /run/systemd; fi
     mkdir -p /etc/talus /var/lib/talus /mnt/backup`);
   return home;
 }

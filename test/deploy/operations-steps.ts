@@ -260,6 +260,14 @@ const BACKUPS = section(
   stop('backup', 'SIGINT'),
 );
 
+const SCHEDULE = section(
+  'Schedule backups',
+  quote('npx talus backup schedule /mnt/backup --every', { prints: /as the service talus-backup/ }),
+  quote('npx talus backup schedule', { prints: /7 days/ }),
+  quote('npx talus backup schedule /mnt/backup --remove', { prints: /were kept/ }),
+  type('npx talus status', { prints: /newest restore point/ }),
+);
+
 const RESTORE_TABLE = section(
   'Restore one table',
   quote('npx talus restore /mnt/backup --table orders --as orders-old', { prints: /verified/ }),
@@ -562,6 +570,7 @@ export const SCENARIOS: Readonly<Record<string, readonly Step[]>> = {
     ...SCAN_IMPORT,
     ...RDB_FILES,
     ...BACKUPS,
+    ...SCHEDULE,
     ...RESTORE_TABLE,
     ...RESTORE_CLUSTER,
     ...section('Create and drop tables', quote('npx talus table drop orders')),

@@ -1,30 +1,17 @@
-/**
- * The program of service.long.ts. /etc, /home and /var/lib are private to it. No systemd runs here:
- * `systemd-analyze` checks each unit, and `setpriv` starts it with the user and the capabilities that it
- * names.
- */
+/** The program of service.long.ts that installs nodes. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
-import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { existsSync } from 'node:fs';
 import { Child, run } from '../../testkit/child.js';
-import { makeNetwork } from './machines.js';
-
-const UNITS = '/etc/systemd/system';
-const TALUS = '/home/alice/node /home/alice/talus/bin/talus.js';
-const ALICES_DATA = '/home/alice/.local/share/talus';
-const START_TIMEOUT_MS = 120_000;
-
-const as = (user: string): string =>
-  `env HOME=/home/${user} setpriv --reuid=${user} --regid=${user} --init-groups`;
-
-function shell(command: string, exitCode = 0): string {
-  const options = { cwd: '/', env: { PATH: process.env.PATH }, timeout: START_TIMEOUT_MS };
-  const { status, stdout, stderr } = spawnSync('sh', ['-ec', command], { ...options, encoding: 'utf8' });
-  console.log(`$ ${command}\n${stdout}${stderr}`);
-  assert.equal(status, exitCode, command);
-  return stdout + stderr;
-}
+import {
+  ALICES_DATA,
+  as,
+  commandOf,
+  settingOf,
+  setUpMachine,
+  shell,
+  TALUS,
+  UNITS,
+} from './service-machine.js';
 
 /** Runs the command until the node serves clients, then runs `redisCommand` and stops the node. */
 async function runAndQuery(command: string, port: number, redisCommand: string): Promise<string> {
@@ -38,24 +25,7 @@ async function runAndQuery(command: string, port: number, redisCommand: string):
   return reply;
 }
 
-function settingOf(unit: string, key: string): string | undefined {
-  return new RegExp(`^${key}=(.*)$`, 'm').exec(readFileSync(`${UNITS}/${unit}.service`, 'utf8'))?.[1];
-}
-
-function commandOf(unit: string): string {
-  if (spawnSync('systemd-analyze', ['--version']).status === 0)
-    assert.doesNotMatch(shell(`systemd-analyze verify ${UNITS}/${unit}.service`), /talus/);
-  assert.ok(Number(settingOf(unit, 'StartLimitIntervalSec')) > 0, 'systemd gives up eventually');
-  const retainedCapabilities = settingOf(unit, 'CapabilityBoundingSet')!.toLowerCase().replace('cap_', ',+');
-  const identity = `--reuid=${settingOf(unit, 'User') ?? 0} --regid=${settingOf(unit, 'Group') ?? 0}`;
-  return `setpriv ${identity} --clear-groups --inh-caps=-all --bounding-set=-all${retainedCapabilities} ${settingOf(unit, 'ExecStart')}`;
-}
-
-makeNetwork([]);
-shell(`mount -t tmpfs tmpfs /home; mkdir -p ${UNITS}; mount -t tmpfs -o mode=755 tmpfs ${UNITS}
-  for user in alice bob; do useradd --no-log-init --create-home $user; chmod 700 /home/$user; done
-  mkdir /home/alice/talus; mount --bind ${packageRoot()} /home/alice/talus
-  touch /home/alice/node; mount --bind ${process.execPath} /home/alice/node`);
+setUpMachine();
 const uid = shell('id -u alice').trim();
 
 // Without root, nothing is created.
@@ -80,6 +50,8 @@ for (const _attempt of [1, 2])
   assert.match(shell(second), /enable --now talus-second\n.*CAP_DAC_READ_SEARCH/);
 assert.equal(await runAndQuery(commandOf('talus-second'), 9222, 'exists owner'), '0');
 assert.match(settingOf('talus', 'ExecStart')!, /\/home\/alice\/\.local/);
+for (const unit of ['talus', 'talus-second'])
+  assert.ok(Number(settingOf(unit, 'StartLimitIntervalSec')) > 0, 'systemd gives up eventually');
 
 // A service that would fail to start is not installed.
 shell('mkdir /home/bob/data; chown bob /home/bob/data');

@@ -13,9 +13,10 @@ async function scrape(sources: MaintenanceSources): Promise<readonly string[]> {
 
 test('a disk that has not been measured and certificates that are not configured have no samples', async () => {
   const disk = () => ({ diskFreeBytes: 0, diskBytes: 0 });
-  assert.deepEqual(await scrape({ disk, certificates: () => ({}), completedBackupMs: () => 0 }), [
-    'talus_last_backup_timestamp_seconds 0',
-  ]);
+  assert.deepEqual(
+    await scrape({ disk, certificates: () => ({}), backups: { report: undefined, alertingGapCount: 0 } }),
+    ['talus_last_backup_timestamp_seconds 0', 'talus_backup_interval_seconds 0', 'talus_backup_gaps 0'],
+  );
 });
 
 test('each certificate reports its expiry, and the CA is the one that issued the certificate', async () => {
@@ -34,12 +35,17 @@ test('each certificate reports its expiry, and the CA is the one that issued the
   const samples = await scrape({
     disk: () => ({ diskFreeBytes: 0, diskBytes: 100 }),
     certificates: () => ({ cluster, client: { cert: Buffer.from(client.certificate) } }),
-    completedBackupMs: () => 12_000,
+    backups: {
+      report: { throughMs: 12_000, intervalMs: 60_000, gaps: [], receivedMs: 1 },
+      alertingGapCount: 2,
+    },
   });
   assert.deepEqual(samples, [
     'talus_disk_free_bytes 0',
     'talus_disk_size_bytes 100',
     'talus_last_backup_timestamp_seconds 12',
+    'talus_backup_interval_seconds 60',
+    'talus_backup_gaps 2',
     expiry('cluster', 365 * daySeconds),
     expiry('ca', 30 * 365 * daySeconds),
     expiry('client', 365 * daySeconds + 1),

@@ -279,8 +279,8 @@ export class BackupSession {
   }
 }
 
-async function checkRequest(
-  { store, tables: names, note }: SessionOptions,
+export async function checkRequest(
+  { store, tables: names, note }: Pick<SessionOptions, 'store' | 'tables' | 'note'>,
   { clusterId, tables }: Topology,
   descriptions: readonly ClusterDescription[],
   reader: CatalogReader,

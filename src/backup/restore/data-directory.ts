@@ -2,31 +2,35 @@
  * Restores a backup as a single-node cluster, in a directory that `talus start` can run or `talus init` can adopt
  * (`backup/adopt-restored-cluster.ts`). The node finds a checkpoint and an empty log for each slot.
  */
+
 import { join } from 'node:path';
-import type { TableInfo, Topology } from '../../cluster/topology.js';
+import { DEFAULT_TABLE_ID, type TableInfo, type Topology } from '../../cluster/topology.js';
 import { RESTORED_FILE } from '../../node/backup/description.js';
 import { IDENTITY_FILE, TOPOLOGY_FILE, toStoredIdentity } from '../../node/identity/data-directory.js';
 import { writeJson } from '../../node/identity/json-files.js';
 import { createDescriptor } from '../../node/replicas/new-members.js';
 import { put } from '../../node/splits/handover-writes.js';
 import { newId } from '../../pm/catalog.js';
-import { buildRecoveredState } from '../../pm/initial-metadata.js';
+import { buildRecoveredState, GROUP_IDS_SKIPPED } from '../../pm/initial-metadata.js';
+import { DEFAULT_TABLE_NAME } from '../../pm/model.js';
 import { writeMetadata } from '../../pm/recover-metadata.js';
 import { replicaCountFields, targetReplicaCount } from '../../pm/replicas/replica-count.js';
 import { EmbeddedStore } from '../../pm/stores/embedded.js';
 import type { Env } from '../../runtime/env.js';
 import { encodeSnapshotRecord } from '../../slot/checkpoint/state-switch.js';
 import { metaKey } from '../../slot/model/key-encoding.js';
+import { ALL_HASH_SLOTS } from '../../slot/model/position.js';
 import { encodeDescriptor, initialConfiguration, toMemberId } from '../../slot/model/replica-descriptor.js';
 import { encodeMeta } from '../../slot/state/record-codec.js';
 import type { BinlogRecord } from '../../storage/binlog/binlog.js';
 import { openBinlog } from '../../storage/binlog/recovery.js';
 import type { Files } from '../../storage/files.js';
-import { pushAll } from '../../util/lists.js';
+import { maxOf, pushAll } from '../../util/lists.js';
 import type { Catalog } from '../catalog/history.js';
 import type { PackReader } from '../catalog/packs.js';
 import type { TablePlan } from './plan.js';
-import { type RebuiltSlot, Replay } from './replay.js';
+import { EMPTY_META, type RebuiltSlot, Replay } from './replay.js';
+import { ReplayedSlot } from './replayed-slot.js';
 import { createDisk, type EmptyDisk, Workspace } from './workspace.js';
 
 export interface RestoreRequest {
@@ -37,9 +41,10 @@ export interface RestoreRequest {
 }
 
 const TLS_NOTE =
-  'the cluster used client TLS: `talus init` turns it on with a new CA, but `talus start` does not';
+  'the cluster used client TLS: the restored one does too, and its clients must trust a new CA';
 const UNKNOWN_TLS_NOTE =
   'the backup does not record whether the cluster used client TLS: if so, pass --client-tls to `talus init`';
+const DEFAULT_TABLE_REPLICAS = 3;
 const NODE_ID = 1;
 const NODE_NAME = 'node-1';
 const MEMBER = toMemberId(NODE_ID, 0);
@@ -77,6 +82,11 @@ export async function restoreNode(request: RestoreRequest, disk: EmptyDisk): Pro
   const records: BinlogRecord[] = [];
   try {
     for (const plan of plans) tables.push(await restoreTable(request, workspace, plan, records));
+    const empty = emptyDefaultTable(newestCatalog(plans), tables);
+    if (empty !== undefined) {
+      pushAll(records, await createEmptyReplica(workspace, empty));
+      tables.unshift(empty);
+    }
   } finally {
     await workspace.close();
   }
@@ -114,8 +124,39 @@ async function restoreTable(
   return hasOriginalLayout ? table : { ...table, starts: starts! };
 }
 
+/**
+ * Returns a substitute for a default table that is not restored, but whose password protected the other tables. PM
+ * would create one without a password.
+ */
+function emptyDefaultTable({ sharedPassword }: Catalog, tables: readonly TableInfo[]): TableInfo | undefined {
+  if (
+    sharedPassword?.passwordHash === undefined ||
+    tables.some(({ tableId }) => tableId === DEFAULT_TABLE_ID)
+  )
+    return undefined;
+  const groupIds = tables.flatMap(({ groups }) => groups.map(({ groupId }) => groupId));
+  return {
+    tableId: DEFAULT_TABLE_ID,
+    name: DEFAULT_TABLE_NAME,
+    mode: 'quorum',
+    slots: 1,
+    ...replicaCountFields(DEFAULT_TABLE_REPLICAS, 1),
+    ...sharedPassword,
+    sharesPassword: true,
+    groups: [{ groupId: maxOf(groupIds, 0) + GROUP_IDS_SKIPPED, birthNodeIds: [NODE_ID] }],
+  };
+}
+
+async function createEmptyReplica(workspace: Workspace, table: TableInfo): Promise<BinlogRecord[]> {
+  const state = { stateId: workspace.checkpointer.newStateId(), meta: EMPTY_META };
+  const slot = await ReplayedSlot.open(workspace, table.groups[0]!.groupId, ALL_HASH_SLOTS, state);
+  await slot.checkpoint();
+  slot.close();
+  return createReplica({ ...state, engine: workspace.engine, replicaId: slot.replicaId }, table, 0);
+}
+
 async function createReplica(
-  { engine, replicaId, stateId, meta }: RebuiltSlot,
+  { engine, replicaId, stateId, meta }: Pick<RebuiltSlot, 'engine' | 'replicaId' | 'stateId' | 'meta'>,
   table: TableInfo,
   slot: number,
 ): Promise<BinlogRecord[]> {

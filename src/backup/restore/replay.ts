@@ -25,7 +25,7 @@ export interface RebuiltSlot extends RestoredSlot {
   readonly wasSplitOrMerged: boolean;
 }
 
-const EMPTY_META: StateMeta = {
+export const EMPTY_META: StateMeta = {
   appliedIndex: 0,
   appliedTerm: 0,
   timeMs: 0,

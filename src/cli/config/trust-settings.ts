@@ -1,10 +1,8 @@
 /** The parts of `talus init` and `talus join` that concern client TLS and rotated CAs. */
 import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { caFingerprint, splitCertificates } from '../../join/certificate-authority.js';
 import { caHistoryFile } from '../../join/credential-files.js';
 import type { JoinResponse } from '../../join/join-wire.js';
-import { readRestored } from '../../node/backup/description.js';
 import { type NodeConfig, TLS_NAME_PATTERN } from '../../node/config/config.js';
 import { shellQuote } from '../common/shell-quote.js';
 import { writePrivateFile } from './config-file.js';
@@ -24,13 +22,6 @@ export function clientTlsSettings(option: string | true | undefined): ClientTlsS
       `client-tls: ${JSON.stringify(invalid)} is not valid, expected a host name or an IP address`,
     );
   return { 'resp-tls-auto': true, ...(names.length > 0 && { 'resp-tls-names': names }) };
-}
-
-/** Returns the settings that a restored cluster inherits. An interrupted `talus init` may have moved its files up. */
-export async function restoredTlsSettings(directory: string): Promise<ClientTlsSettings> {
-  const { security } =
-    (await readRestored(join(directory, 'node-1'))) ?? (await readRestored(directory)) ?? {};
-  return clientTlsSettings(security?.clientTls ? security.clientTlsNames.join() : undefined);
 }
 
 /** Stores the CA history that a joining node received, and returns the settings that it inherits. */

@@ -3,24 +3,16 @@ import type { Command } from 'commander';
 import type { BackupProgress, BackupResult } from '../../backup/follow/backup.js';
 import { FOLLOW_LIMITS } from '../../backup/follow/limits.js';
 import { collectListOption } from '../../runtime/config.js';
-import { parseDuration, type TimeUnit } from '../../runtime/config-parsing.js';
 import { plural } from '../../util/plural.js';
-import { addClientOptions, integerOption, withAdminClient } from '../common/admin-client.js';
+import { addClientOptions } from '../common/admin-client.js';
 import { describeGap, registerBackupList } from './backup-list.js';
 import { type BackupLocation, formatMib, isoTime, withLocation } from './backup-location.js';
+import { type BackupOptions, parseEvery, parseKeepDays, withClusterSource } from './backup-options.js';
+import { registerBackupSchedule } from './backup-schedule.js';
 import { registerBackupVerify } from './backup-verify.js';
 import { registerRestore } from './restore.js';
 
-interface BackupOptions extends Readonly<Record<string, unknown>> {
-  readonly tables?: readonly string[];
-  readonly full?: boolean;
-  readonly every?: number;
-  readonly keepDays?: number;
-  readonly json?: boolean;
-}
-
 const DAY_MS = 86_400_000;
-const INTERVAL_SECONDS_MAX = 24 * 86_400;
 
 export function registerBackup(program: Command): void {
   const command = addClientOptions(
@@ -34,13 +26,13 @@ export function registerBackup(program: Command): void {
     .option(
       '--every <duration>',
       'keep following the logs, and take a backup at this interval (in seconds, or with a unit such as 5m)',
-      durationOption('--every', 'seconds', INTERVAL_SECONDS_MAX),
+      parseEvery,
     )
     .option('--full', 'take a full backup instead of an incremental one; with --every, only the first time')
     .option(
       '--keep-days <days>',
       'retention period in days; backup data that is needed only for older restore points is deleted',
-      durationOption('--keep-days', 'days'),
+      parseKeepDays,
     )
     .option('--json', 'print each completed backup as one line of JSON')
     .action((location: string, options: BackupOptions) =>
@@ -48,23 +40,12 @@ export function registerBackup(program: Command): void {
     );
   registerBackupList(command);
   registerBackupVerify(command);
+  registerBackupSchedule(command);
   registerRestore(program);
 }
 
-function durationOption(flag: string, unit: TimeUnit, max?: number): (text: string) => number {
-  const parseInteger = integerOption(flag, 1, max);
-  return (text) => {
-    const duration = parseDuration(text, unit);
-    return parseInteger(Number.isInteger(duration) ? String(duration) : text);
-  };
-}
-
 async function backup({ store, env, note, progress }: BackupLocation, options: BackupOptions): Promise<void> {
-  const [{ runBackups }, { ClusterSource, peerAddress }, { RemoteNode }] = await Promise.all([
-    import('../../backup/follow/backup.js'),
-    import('../../backup/follow/cluster-source.js'),
-    import('../../backup/follow/remote-node.js'),
-  ]);
+  const { runBackups } = await import('../../backup/follow/backup.js');
   await runBackups({
     store,
     env,
@@ -74,12 +55,7 @@ async function backup({ store, env, note, progress }: BackupLocation, options: B
     isFull: options.full === true,
     intervalMs: 1000 * (options.every ?? 0),
     keepMs: options.keepDays && options.keepDays * DAY_MS,
-    withSource: (use) =>
-      withAdminClient(options, async (client, security) => {
-        const addresses = (await client.listNodes()).filter(({ alive }) => alive).map(peerAddress);
-        const source = new ClusterSource(addresses, (address) => new RemoteNode(address, security, env));
-        await use(source).finally(() => source.close());
-      }),
+    withSource: (use) => withClusterSource(options, env, use),
     onProgress: (done) => {
       if (done.slotsDone < done.slots) progress.update(() => formatProgress(done));
     },

@@ -18,7 +18,7 @@ import { systemEnv } from '../../runtime/system-env.js';
 import type { PlannedFile } from '../config/config-file.js';
 import { defaultNodeName, localAddresses } from '../config/local-address.js';
 import { knownPmAddresses, type NodePaths, writeSecrets } from '../config/node-directory.js';
-import { restoredTlsSettings } from '../config/trust-settings.js';
+import { inheritedSettings, readRestoredSecurity, warnIfLessSecure } from '../config/restored-security.js';
 import { isRestoredCluster, rejectExistingData } from './existing-data.js';
 import {
   addSetupOptions,
@@ -61,14 +61,20 @@ async function initializeCluster(
   const [address = '127.0.0.1'] = options.host === undefined ? localAddresses() : [options.host];
   const name = options.name ?? defaultNodeName();
   const pm = [hostPort(address, Number(options.managerPort ?? MANAGER_PORT))];
+  const source = await readRestoredSecurity(paths.directory);
   const file = await planMemberConfig(paths, options, {
     name,
     address,
     manager: true,
     pm,
-    ...(await restoredTlsSettings(paths.directory)),
+    ...inheritedSettings(source),
   });
-  if (directoryState === 'initialized') return file;
+  if (directoryState !== 'initialized') await createCluster(paths, name, file);
+  warnIfLessSecure(source, loadPlannedConfig(file));
+  return file;
+}
+
+async function createCluster(paths: NodePaths, name: string, file: PlannedFile): Promise<void> {
   const restored = isRestoredCluster(paths.directory)
     ? await import('../../backup/adopt-restored-cluster.js')
     : undefined;
@@ -79,7 +85,6 @@ async function initializeCluster(
   await writeSecrets(paths, await createCa(nowMs), { name, clusterToken, nowMs });
   if (restored === undefined) await initCluster(loadPlannedConfig(file));
   else await restored.adoptRestoredCluster(paths.directory, advertisedAddress(loadPlannedConfig(file)));
-  return file;
 }
 
 function screen(cluster: AdminCluster, _localNode: AdminNode, config: NodeConfig, paths: NodePaths): string {

@@ -6,6 +6,7 @@
  * Conflicts are rejected before anything is written, for example an environment variable that would point the
  * nodes to another cluster, or a port that is assigned twice or already in use.
  */
+
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -19,6 +20,7 @@ import { hostPort, isLoopback } from '../../rpc/security/credentials.js';
 import { loadConfig } from '../../runtime/config.js';
 import { decodeText } from '../../runtime/config-parsing.js';
 import { type PlannedFile, planConfigFile, writePrivateFile } from '../config/config-file.js';
+import type { LocalSecurity } from '../config/restored-security.js';
 
 /** The settings that `talus start` controls. */
 export interface LaunchSettings {
@@ -26,6 +28,8 @@ export interface LaunchSettings {
   /** Settings of the separate placement manager (PM) process. Undefined if the nodes run the built-in PM. */
   readonly pm: Readonly<Record<string, unknown>> | undefined;
   readonly nodes: readonly (Readonly<Record<string, unknown>> & { readonly name: string })[];
+  /** What a restored cluster inherits. The operator can change it in the generated files. */
+  readonly inherited?: LocalSecurity;
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -35,7 +39,8 @@ export interface LaunchPlan {
   readonly pm: PmConfig | NodeConfig;
   /** Addresses of all processes that run PM, as reachable from this machine. */
   readonly pmAddresses: readonly string[];
-  /** The files to write: one configuration file per process, and the cluster token if it is new. */
+  readonly firstNode: NodeConfig;
+  /** The files to write: one configuration file per process, and any new secrets. */
   readonly files: readonly PlannedFile[];
 }
 
@@ -58,7 +63,11 @@ export async function planLaunch(settings: LaunchSettings, environment: Environm
     shared,
     env,
   );
-  return isNew ? { ...plan, files: [{ path: tokenPath, text: token }, ...plan.files] } : plan;
+  const secrets = [
+    ...(isNew ? [{ path: tokenPath, text: token }] : []),
+    ...(settings.inherited?.files ?? []),
+  ];
+  return { ...plan, files: [...secrets, ...plan.files] };
 }
 
 /** Plans a cluster in which PM runs as a separate process. */
@@ -67,10 +76,14 @@ async function planWithSeparatePm(
   shared: object,
   env: Environment,
 ): Promise<LaunchPlan> {
-  const pmFile = await planConfigFile(join(settings.directory, 'pm-1', 'pm.yaml'), {
-    ...settings.pm,
-    ...shared,
-  });
+  const pmFile = await planConfigFile(
+    join(settings.directory, 'pm-1', 'pm.yaml'),
+    {
+      ...settings.pm,
+      ...shared,
+    },
+    settings.inherited?.pm,
+  );
   const pm = loadConfig(pmConfigSchema, { file: pmFile.path, text: pmFile.text, env });
   const pmAddresses = [hostPort(reachableHost(pm.host), pm.port)];
   const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...shared }, env);
@@ -84,7 +97,7 @@ async function planWithSeparatePm(
     { host: pm.host, port: pm.httpPort ?? pm.port + 1, processName: 'pm-1', purpose: 'the HTTP port' },
   ];
   await checkPorts([...claims, ...nodes.flatMap(portClaims)], env);
-  return { pm, pmAddresses, files: [pmFile, ...files] };
+  return { pm, pmAddresses, firstNode: nodes[0]!, files: [pmFile, ...files] };
 }
 
 /**
@@ -105,7 +118,7 @@ async function planWithBuiltInPm(
   if (!nodes.every(({ bootstrap }) => bootstrap))
     throw new Error('cannot create a cluster while bootstrap is disabled: unset TALUS_BOOTSTRAP');
   await checkPorts(nodes.flatMap(portClaims), env);
-  return { pm: nodes[0]!, pmAddresses, files };
+  return { pm: nodes[0]!, pmAddresses, firstNode: nodes[0]!, files };
 }
 
 async function planNodes(
@@ -118,7 +131,7 @@ async function planNodes(
       planConfigFile(
         join(settings.directory, nodeSettings.name, 'node.yaml'),
         { ...nodeSettings, ...shared },
-        SHARED_MACHINE_DEFAULTS,
+        { ...SHARED_MACHINE_DEFAULTS, ...settings.inherited?.node },
       ),
     ),
   );

@@ -23,8 +23,16 @@ import { pause, silentLog } from '../../runtime/env.js';
 import { waitForStopSignal } from '../../runtime/process.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { plural } from '../../util/plural.js';
+import { shellQuote } from '../common/shell-quote.js';
 import { MANAGER_HTTP_OFFSET, MANAGER_OFFSET } from '../config/local-nodes.js';
+import {
+  localTlsPaths,
+  planLocalSecurity,
+  readRestoredSecurity,
+  warnIfLessSecure,
+} from '../config/restored-security.js';
 import { DEFAULT_START_DIRECTORY, usesBuiltInPm } from '../config/start-directory.js';
+import { redisCliTlsOptions } from '../config/trust-settings.js';
 import { formatReplicaCount } from '../diagnostics/status.js';
 import { rejectNodeDirectory } from '../setup/existing-data.js';
 import { ChildProcesses } from './child-processes.js';
@@ -132,7 +140,7 @@ async function runCluster(config: StartConfig): Promise<void> {
     const outcome = await Promise.race([ready, children.failure, stopped]);
     if (outcome instanceof Error) throw outcome;
     if (outcome !== undefined) warnAboutExistingTable(config, outcome);
-    if (outcome !== undefined) printBanner(config, outcome, isBuiltInPm ? plan.pmAddresses : undefined);
+    if (outcome !== undefined) printBanner(config, outcome, plan, isBuiltInPm ? plan.pmAddresses : undefined);
     children.reportExits((name, exitDescription) => {
       const kind = name.startsWith('pm') ? 'pm' : 'node';
       const file = join(config.dataDir, name, `${kind}.yaml`);
@@ -193,8 +201,11 @@ async function prepare(settings: LaunchSettings, environment: NodeJS.ProcessEnv)
   // Import lazily, because every command loads this file and `talus node` does not need PM's code.
   const { planLaunch, writePlan } = await import('./launch-plan.js');
   try {
-    const plan = await planLaunch(settings, environment);
+    const source = await readRestoredSecurity(directory);
+    const inherited = await planLocalSecurity(directory, source, systemEnv(silentLog).wallMs());
+    const plan = await planLaunch({ ...settings, inherited }, environment);
     await writePlan(plan);
+    warnIfLessSecure(source, plan.firstNode);
     return plan;
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
@@ -300,6 +311,7 @@ function warnAboutExistingTable({ slots, replicas }: StartConfig, { tables }: Ad
 function printBanner(
   config: StartConfig,
   cluster: AdminCluster,
+  { firstNode, pm: { adminTokenRequired, clusterTokenFile } }: LaunchPlan,
   builtInPmAddresses: readonly string[] | undefined,
 ): void {
   const processes = `started ${plural(config.nodes, 'node')} ${builtInPmAddresses === undefined ? 'and a separate PM' : 'with built-in PM'}`;
@@ -309,11 +321,17 @@ function printBanner(
   const pm = builtInPmAddresses?.slice(0, PM_ADDRESSES_PRINTED_MAX).join(',') ?? `127.0.0.1:${config.pmPort}`;
   const lastPort = config.port + config.nodes - 1;
   const table = cluster.tables.find(({ name }) => name === 'default')!;
+  const { ca, server } = localTlsPaths(resolve(config.dataDir));
+  const tls =
+    redisCliTlsOptions(firstNode) +
+    (firstNode.respTlsCertFile === server ? ` --cacert ${shellQuote(ca)}` : '');
+  const token =
+    adminTokenRequired && clusterTokenFile ? ` --cluster-token-file ${shellQuote(clusterTokenFile)}` : '';
   const lines = [
     `${processes}; data directory: ${config.dataDir}${describePlacement(config)}`,
-    `  Redis client    redis-cli -p ${config.port}            (ports ${config.port}-${lastPort}; every node serves every key)`,
-    `  cluster client  redis-cli -c -p ${config.port + 100}         (ports ${config.port + 100}-${lastPort + 100})`,
-    `  status          npx talus status${isDefaultPm ? '' : ` --pm ${pm}`}`,
+    `  Redis client    redis-cli -p ${config.port}${tls}            (ports ${config.port}-${lastPort}; every node serves every key)`,
+    `  cluster client  redis-cli -c -p ${config.port + 100}${tls}         (ports ${config.port + 100}-${lastPort + 100})`,
+    `  status          npx talus status${isDefaultPm ? '' : ` --pm ${pm}`}${token}`,
     `  admin API       127.0.0.1:${config.pmPort} (gRPC with reflection), http://127.0.0.1:${config.pmPort + 1}/metrics`,
     `  dashboard       http://127.0.0.1:${config.pmPort + 1}/board/`,
     `table default: ${plural(table.slots, 'slot')}, ${formatReplicaCount(table)}, every slot has a leader: ready`,

@@ -1,13 +1,14 @@
 /** The node's metrics that show when maintenance is due: disk space, certificate expiry and the last backup. */
+
 import { Gauge, type Registry } from 'prom-client';
 import { addCertificateMetric, type CertificatesInUse } from '../../rpc/http/certificate-metric.js';
+import type { BackupRetention } from '../disk/backup-retention.js';
 import type { DiskStats } from './disk-stats.js';
 
 export interface MaintenanceSources {
   disk(): DiskStats;
   certificates(): CertificatesInUse;
-  /** Returns the restore point of the last completed backup in Unix milliseconds, or 0 if none is known. */
-  completedBackupMs(): number;
+  readonly backups: Pick<BackupRetention, 'report' | 'alertingGapCount'>;
 }
 
 /** Without `sources`, as in the simulator, the metrics are registered but have no samples. */
@@ -40,7 +41,17 @@ export function addMaintenanceMetrics(registry: Registry, sources: MaintenanceSo
   gauge(
     'talus_last_backup_timestamp_seconds',
     'Unix time of the restore point of the last completed backup that this node was notified of, or 0 if there is none',
-    () => sources && sources.completedBackupMs() / 1000,
+    () => sources && (sources.backups.report?.throughMs ?? 0) / 1000,
+  );
+  gauge(
+    'talus_backup_interval_seconds',
+    'Time between the restore points of a continuous backup, or 0 if the last backup was a single one',
+    () => sources && (sources.backups.report?.intervalMs ?? 0) / 1000,
+  );
+  gauge(
+    'talus_backup_gaps',
+    'Number of gaps in a continuous backup that are open or ended in the last 24 hours',
+    () => sources?.backups.alertingGapCount,
   );
   addCertificateMetric(
     registry,

@@ -4,8 +4,10 @@
  * allow. Other nodes delete their log as soon as no follower needs it.
  *
  * The time of the last backup is stored in `backup.json`, so that the retention survives a restart. The
- * file also records the last backup that completed, for monitoring.
+ * file also records the newest report of a backup, for monitoring.
  */
+import { alertingGaps, type BackupReport } from '../../cluster/backup-health.js';
+import type { BackupStatus } from '../../cluster/backup-status.js';
 import type { Env } from '../../runtime/env.js';
 import type { Files } from '../../storage/files.js';
 import { readJson, writeJson } from '../identity/json-files.js';
@@ -17,6 +19,8 @@ export interface StoredBackupTime {
   readonly lastBackupMs: number;
   /** The restore point of the last backup that completed. Absent if none is known. */
   readonly completedBackupMs?: number;
+  /** Absent in files of releases before 0.3. */
+  readonly report?: BackupReport;
 }
 
 const DAY_MS = 86_400_000;
@@ -24,8 +28,7 @@ const DAY_MS = 86_400_000;
 const SAVE_INTERVAL_MS = 600_000;
 
 export class BackupRetention {
-  /** The restore point of the last backup that completed, or 0 if none is known. */
-  completedBackupMs = 0;
+  report: BackupReport | undefined;
   private lastBackupMs = 0;
   private savedMs = Number.NEGATIVE_INFINITY;
   private saving: Promise<void> | undefined;
@@ -43,7 +46,10 @@ export class BackupRetention {
   async load(hasRunBefore: boolean): Promise<void> {
     const stored = await readJson<StoredBackupTime>(this.files, BACKUP_FILE).catch(() => undefined);
     this.lastBackupMs = stored?.lastBackupMs ?? (hasRunBefore ? this.env.wallMs() : 0);
-    this.completedBackupMs = stored?.completedBackupMs ?? 0;
+    const throughMs = stored?.completedBackupMs;
+    this.report =
+      stored?.report ??
+      (throughMs ? { throughMs, intervalMs: 0, gaps: [], receivedMs: throughMs } : undefined);
     if (stored === undefined) await this.save();
     else this.savedMs = this.lastBackupMs;
   }
@@ -57,9 +63,27 @@ export class BackupRetention {
     await this.startOrJoinSave();
   }
 
-  /** Records that a backup with all writes before `throughMs` has completed. Never rejects. */
-  async onBackupCompleted(throughMs: number): Promise<void> {
-    this.completedBackupMs = throughMs;
+  /** The newest restore point, or 0 if none is known. */
+  get completedBackupMs(): number {
+    return this.report?.throughMs ?? 0;
+  }
+
+  get alertingGapCount(): number {
+    return this.report === undefined ? 0 : alertingGaps(this.report, this.env.wallMs()).length;
+  }
+
+  /** Records what a backup process reports. Never rejects. */
+  readonly onStatus = ({ throughMs, intervalMs, gaps }: BackupStatus): Promise<void> => {
+    // The previous report may come from a node whose clock is ahead.
+    const receivedMs = Math.max(Math.floor(this.env.wallMs()), (this.report?.receivedMs ?? 0) + 1);
+    return this.adopt({ throughMs: throughMs || this.completedBackupMs, intervalMs, gaps, receivedMs });
+  };
+
+  /** Keeps the report if it is the newest, and retains the log as if its backup had called. Never rejects. */
+  async adopt(report: BackupReport): Promise<void> {
+    if (report.receivedMs <= (this.report?.receivedMs ?? 0)) return;
+    this.report = report;
+    this.lastBackupMs = Math.max(this.lastBackupMs, Math.min(report.receivedMs, this.env.wallMs()));
     // A save that is already running writes the previous value.
     await this.saving;
     await this.startOrJoinSave();
@@ -74,8 +98,8 @@ export class BackupRetention {
 
   /** A failure, such as a full disk, must not fail a backup or the startup. The next backup tries again. */
   private async save(): Promise<void> {
-    const { lastBackupMs, completedBackupMs } = this;
-    const stored: StoredBackupTime = { lastBackupMs, ...(completedBackupMs > 0 && { completedBackupMs }) };
+    const { lastBackupMs, completedBackupMs, report } = this;
+    const stored: StoredBackupTime = { lastBackupMs, ...(report && { completedBackupMs, report }) };
     try {
       await writeJson(this.files, BACKUP_FILE, stored);
       this.savedMs = lastBackupMs;

@@ -3,7 +3,7 @@
  * Views also pass between PMs, which may run different releases, so property names must stay stable. User
  * data such as keys and command arguments is encoded as Latin-1, one character per byte.
  */
-import type { BackupGap } from '../../cluster/backup-health.js';
+import type { BackupGap } from '../../cluster/backup-status.js';
 
 export interface SessionView {
   /** True if the user must log in with the cluster token before the dashboard shows anything. */

@@ -10,14 +10,13 @@ import type {
   UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
-import type { ClusterDescription } from '../../cluster/backup-status.js';
+import type { BackupStatus, ClusterDescription } from '../../cluster/backup-status.js';
 import { DataLoss } from '../../cluster/degraded.js';
 import type {
   ReadLogRequest,
   ReadLogResponse,
   ReadStateRequest,
   ReadStateResponse,
-  RecordBackupRequest,
 } from '../generated/backup.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
@@ -76,20 +75,18 @@ type Call<Request, Part> = ServerWritableStream<Request, Part>;
 export interface BackupHooks {
   /** Called for every authorized request of a running backup, before anything is read. Must not reject. */
   onBackup(): Promise<void>;
-  onBackupCompleted(throughMs: number): Promise<void>;
+  onStatus(status: BackupStatus): Promise<void>;
   describe(): Promise<ClusterDescription>;
 }
 
 export function backupHandlers(
   security: Security,
   slots: SlotReader,
-  { onBackup, onBackupCompleted, describe }: BackupHooks,
+  { onBackup, onStatus, describe }: BackupHooks,
 ): UntypedServiceImplementation {
   return {
     RetainLog: unaryHandler(security, onBackup),
-    RecordBackup: unaryHandler(security, ({ throughMs }: RecordBackupRequest) =>
-      onBackupCompleted(throughMs),
-    ),
+    RecordBackup: unaryHandler(security, onStatus),
     Describe: unaryHandler(security, describe),
     ReadState: streamingHandler(security, onBackup, ({ groupId }: ReadStateRequest) =>
       slots.readState(groupId),
