@@ -24,6 +24,8 @@ export interface LogCopy {
   readonly isRetired: boolean;
   /** When it was destroyed, if that was because its table was dropped. Otherwise 0. */
   readonly droppedMs: number;
+  /** When a salvage last changed the slot's data, which its log does not show. Only a leader sets it. */
+  readonly salvagedMs: number;
   /**
    * If this is not 0, the replica has confirmed that `lastIndex` was the end of the group's log at this slot time,
    * which came after the request was sent. Transactions with other tables that held locks then have released them

@@ -25,7 +25,12 @@ for (const release of [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE])
     if (build === undefined) return context.skip(NO_HISTORY);
     const { program } = build;
     const cluster = await TalusCluster.start({ nodes: 1, args: SEVERAL_SLOTS, program });
-    context.after(() => cluster.stop().finally(build.remove));
+    let cleanUp = async (): Promise<void> => {};
+    context.after(() =>
+      cleanUp()
+        .finally(() => cluster.stop())
+        .finally(build.remove),
+    );
     const location = temporaryDirectory(context);
     const admin = async (talus: string, ...args: string[]): Promise<string> => {
       const access = [
@@ -56,6 +61,7 @@ for (const release of [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE])
     };
     await admin(program, 'table', 'create', 'orders', '--slots', '12');
     const bank = await Bank.open([cluster.port], 2000);
+    cleanUp = () => bank.close();
     await sleep(1000);
     await write('orders', 'first');
     const early = bank.acknowledged;
@@ -69,7 +75,8 @@ for (const release of [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE])
     await admin(program, 'table', 'drop', 'orders', '--yes');
     await admin(program, 'table', 'create', 'users');
     const hidden = await backUp(program);
-    await backUp(program, '--tables', 'users');
+    // `--tables` does not work in the second release.
+    await backUp(program, ...(release === SECOND_RELEASE ? [] : ['--tables', 'users']));
     await check([], early, 'default', 'fourth');
     await backUp(TALUS);
     await admin(program, 'slot', 'split', 'default', '0', '--wait');

@@ -75,6 +75,12 @@ const ADMIN_LINES: readonly Line[] = [
   ['pm move --to-pm DIRECTORY/pm.yaml --dry-run', /can be migrated to a (standalone )?PM/],
   ['pm move --to-pm DIRECTORY/in-a-file.yaml --dry-run', /ENOTDIR/],
   ['backup DIRECTORY/backup --tables default --full --keep-days 1', /^backup completed as of/],
+  ['backup DIRECTORY/backup --json', /^\{"name":/],
+  [
+    'restore DIRECTORY/backup --table default --as copy --use-target-access --scratch-dir DIRECTORY',
+    /verified/,
+  ],
+  ['table cancel-restore copy', /not being restored/],
 ];
 
 const OTHER_LINES: readonly Line[] = [
@@ -100,6 +106,12 @@ const OTHER_LINES: readonly Line[] = [
     'restore DIRECTORY/backup --data-dir DIRECTORY/restored --to 2020-01-01',
     /the earliest restorable time is/,
   ],
+  ['restore DIRECTORY/backup --data-dir DIRECTORY/restored --backup none', /no backup named "none"/],
+  ['restore DIRECTORY/backup --data-dir DIRECTORY/one --tables default --json', /"name": "default"/],
+  ['backup list DIRECTORY/backup --json', /"restorable"/],
+  ['backup verify DIRECTORY/backup --all --tables default --scratch-dir DIRECTORY --json', /"ok": true/],
+  ['backup verify DIRECTORY/backup --to 2020-01-01', /the earliest restorable time is/],
+  ['backup verify DIRECTORY/backup --backup none', /no backup named "none"/],
   ['binlog dump DIRECTORY/data/node-1 --replica 1 --from 1 --json', /^(\{.*)?$/m],
   [
     'salvage DIRECTORY/data/node-1 --output DIRECTORY/new --unsafe --assign 1=default:0 --json',

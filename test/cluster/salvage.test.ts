@@ -189,3 +189,22 @@ test('without any binlog, salvage finds the slots of the checkpoints', async () 
   assert.deepEqual((await salvageAndStart()).unassigned, []);
   assert.deepEqual(await findMissingKeys(), ['early', 'late', 'last']);
 });
+
+test('a backup stops at a corrupt value, and follows the salvaged data instead of replaying its old log', async () => {
+  const location = join(cluster.directory, 'backup');
+  const backUp = (to = location) =>
+    cluster.talus('backup', to, '--cluster-token-file', join(cluster.dataDir, 'cluster-token'));
+  await start();
+  assert.equal((await backUp()).code, 0);
+  await cluster.halt();
+  flipValue(directory, VALUES, ODD_KEY);
+  await start();
+  const failed = await backUp(`${location}-2`);
+  assert.match(`${failed.code} ${failed.stderr}`, /^1 .*cannot copy slot \d of table "default": .*corrupt/s);
+  assert.equal((await backUp()).code, 0);
+  await cluster.halt();
+  await salvageAndStart();
+  assert.match((await backUp()).stderr, /no restore points .* a salvage/);
+  const { tables } = JSON.parse((await runTalus('backup', 'verify', location, '--json')).stdout);
+  assert.equal(tables[0].keys, await client.query('DBSIZE'));
+});

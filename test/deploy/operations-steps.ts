@@ -268,9 +268,23 @@ const SCHEDULE = section(
   type('npx talus status', { prints: /newest restore point/ }),
 );
 
+const VERIFY_BACKUPS = section(
+  'List and verify backups',
+  quote('npx talus backup list', { prints: /^orders .* restorable$/m }),
+  quote('npx talus backup verify', { prints: /found no problem/ }),
+  type('npx talus restore /mnt/backup --data-dir ./restored'),
+  {
+    typed: 'npx talus start --nodes 1 --port 9700 --pm-port 9790 --data-dir ./restored',
+    run: (site, command) => site.start('restored', 1, withoutNpx(command), /ready$/m),
+  },
+  poll('redis-cli -p 9700 get greeting', /^hello$/m),
+  stop('restored'),
+);
+
 const RESTORE_TABLE = section(
   'Restore one table',
   quote('npx talus restore /mnt/backup --table orders --as orders-old', { prints: /verified/ }),
+  type('npx talus table cancel-restore orders-old', { fails: true, prints: /not being restored/ }),
   type('redis-cli -p 9221 --user orders-old --pass orders-password get greeting', { prints: /hello/ }),
 );
 
@@ -404,6 +418,21 @@ const MAINTENANCE = [
     'A node reports corruption',
     quote('npx talus binlog verify', { prints: /no corruption found/ }),
     quote('npx talus binlog dump'),
+  ),
+  ...section(
+    'Salvage the only copy',
+    stop('node-3'),
+    quote('npx talus salvage /var/lib/talus', { prints: /intact/ }, 3),
+    [
+      'npx talus salvage /var/lib/talus --output',
+      'chown',
+      'mkdir',
+      'mv /var/lib/talus/',
+      'mv /var/lib/talus.new/',
+    ].map((start) => quote(start, {}, 3)),
+    startNode(3),
+    awaitHealthy(),
+    readGreeting(3),
   ),
   ...section('Replicas have diverged', type('npx talus verify', { prints: /all replicas are consistent/ })),
   ...section(
@@ -571,6 +600,7 @@ export const SCENARIOS: Readonly<Record<string, readonly Step[]>> = {
     ...RDB_FILES,
     ...BACKUPS,
     ...SCHEDULE,
+    ...VERIFY_BACKUPS,
     ...RESTORE_TABLE,
     ...RESTORE_CLUSTER,
     ...section('Create and drop tables', quote('npx talus table drop orders')),

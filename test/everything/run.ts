@@ -29,7 +29,7 @@ const IDLE_MS = 350;
 type Peaks = ReadonlyMap<string, Keyspace>;
 
 export interface RunObserver {
-  /** Called while no client writes. The model knows the tables, and no failure can undo their writes. */
+  /** Called while no client writes. The model knows the tables, and no event is about to undo their writes. */
   betweenRounds(tables: readonly TableSpec[], states: readonly Model[]): Promise<void>;
 }
 

@@ -3,7 +3,12 @@
 /** For each page of `docs/guides/`, the files that perform its operations on real processes. */
 export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
   'admin-api': ['cluster/admin-api.long'],
-  backup: ['backup/backup-and-restore.long', 'cluster/maintenance.long', 'deploy/operations.long'],
+  backup: [
+    'backup/backup-and-restore.long',
+    'backup/restore-table.long',
+    'cluster/maintenance.long',
+    'deploy/operations.long',
+  ],
   concepts: ['cluster/async-failover.test', 'cluster/range-table.long'],
   dashboard: ['dashboard/page.test'],
   install: [

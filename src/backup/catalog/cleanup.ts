@@ -7,7 +7,7 @@ import type { BackupStore } from '../store.js';
 import { allBases, type Catalog, type TableHistory } from './history.js';
 import type { Journal } from './journal.js';
 import {
-  CorruptObject,
+  ignoreCorrupt,
   LOGS_PREFIX,
   logPackName,
   PACKS_PREFIX,
@@ -108,8 +108,4 @@ async function* removeBefore(
     store,
     names.filter((name) => /\/[0-9a-f]{16}-/.test(name) && name < oldest.name),
   );
-}
-
-function ignoreCorrupt(error: unknown): undefined {
-  if (!(error instanceof CorruptObject)) throw error;
 }

@@ -60,6 +60,8 @@ export interface TableHistory {
   /** When the table was dropped, or its timeline ended. */
   endedMs?: number;
   isDropped?: boolean;
+  /** The time of the latest salvage that the stored snapshots reflect. */
+  salvagedMs?: number;
   /** Set during a full backup, which replaces the snapshots with lower numbers. */
   fullFrom?: number | undefined;
 }

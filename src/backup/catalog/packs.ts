@@ -25,6 +25,10 @@ export class CorruptObject extends Error {
   }
 }
 
+export function ignoreCorrupt(error: unknown): undefined {
+  if (!(error instanceof CorruptObject)) throw error;
+}
+
 export function logPackName(offset: number, writer: string): string {
   return `${LOGS_PREFIX}${String(offset).padStart(OFFSET_DIGITS, '0')}-${writer}`;
 }

@@ -6,16 +6,18 @@ import type { LogRead } from '../../cluster/log-copies.js';
 import { NotReadable } from '../../rpc/services/backup-service.js';
 import type { Env } from '../../runtime/env.js';
 import { groupBy } from '../../util/group-by.js';
+import { maxOf } from '../../util/lists.js';
 import { EntryFrameDecoder } from '../catalog/entry-frames.js';
 import { type GroupHistory, groupsOf, type TableHistory } from '../catalog/history.js';
 import type { BackupNode, NodeCopy, Survey } from './cluster-source.js';
 import type { FollowLimits } from './limits.js';
 import type { LogPacker } from './log-packer.js';
+import { copiesOf } from './restore-points.js';
 import { isFollowed, openGap, stopFollowing } from './table-events.js';
 
 export const LOG_DISCARDED =
   'the nodes discarded part of its log before it was backed up (see binlog-bytes-max)';
-const LOG_REWRITTEN = 'an unsafe recovery has replaced part of its log';
+const LOG_REWRITTEN = 'an unsafe recovery or a salvage has discarded some of its data';
 
 interface Read {
   readonly table: TableHistory;
@@ -69,6 +71,11 @@ export class LogFollower {
   }
 
   private async review(table: TableHistory, survey: Survey, attempts: Attempts): Promise<boolean> {
+    const salvagedMs = maxOf(copiesOf(table, survey).map((copy) => copy.salvagedMs));
+    if (salvagedMs > (table.salvagedMs ?? 0)) {
+      table.salvagedMs = salvagedMs;
+      return this.startOver(table);
+    }
     let isCaughtUp = true;
     for (const group of groupsOf(table)) {
       const copies = survey.copies.get(group.groupId) ?? [];
@@ -86,7 +93,7 @@ export class LogFollower {
     return isCaughtUp;
   }
 
-  /** Forgets a table's groups, because the cluster no longer has the entries that were stored. */
+  /** Forgets a table's groups, because its data no longer follows from the entries that were stored. */
   async startOver(table: TableHistory): Promise<false> {
     await this.packer.flush();
     table.groups = {};

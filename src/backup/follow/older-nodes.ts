@@ -28,7 +28,14 @@ import { readAhead } from '../catalog/packs.js';
 const CALLS_IN_FLIGHT = 16;
 const AFTER_ALL_ENTRIES = Number.MAX_SAFE_INTEGER - 1;
 /** A first index of 0 promises any entry, and a term of 0 matches any other. */
-const LEADER_COPY = { firstIndex: 0, lastTerm: 0, isLeader: true, isRetired: false, droppedMs: 0 };
+const LEADER_COPY = {
+  firstIndex: 0,
+  lastTerm: 0,
+  isLeader: true,
+  isRetired: false,
+  droppedMs: 0,
+  salvagedMs: 0,
+};
 
 export async function listLeaderLogs(
   node: SlotReader,

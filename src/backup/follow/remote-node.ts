@@ -21,8 +21,13 @@ import { listLeaderLogs, readLeaderLogs, readLeaderState } from './older-nodes.j
 const CALL_TIMEOUT_MS = 8000;
 /** A stream is canceled if the node lets the reader wait this long, for example because its disk is full. */
 const SILENCE_MS_MAX = 30_000;
-/** Keyed by default, gRPC waits for up to two minutes before it tries a restarted node again. */
-const CHANNEL_OPTIONS = { 'grpc.initial_reconnect_backoff_ms': 200, 'grpc.max_reconnect_backoff_ms': 1000 };
+const CHANNEL_OPTIONS = {
+  // By default, gRPC waits for up to two minutes before it tries a restarted node again.
+  'grpc.initial_reconnect_backoff_ms': 200,
+  'grpc.max_reconnect_backoff_ms': 1000,
+  // The default allows only 64 KiB per round trip.
+  'grpc-node.flow_control_window': 2 * 1024 * 1024,
+};
 const REASONS: Readonly<Record<number, NotReadable['reason']>> = {
   [status.OUT_OF_RANGE]: 'gone',
   [status.DATA_LOSS]: 'corrupt',

@@ -8,7 +8,13 @@ import { NotReadable } from '../../rpc/services/backup-service.js';
 import { removeAll } from '../catalog/cleanup.js';
 import type { GroupHistory, TableHistory, UnfinishedSnapshot } from '../catalog/history.js';
 import type { Journal } from '../catalog/journal.js';
-import { PackReader, parsePackName, snapshotPackName, snapshotPrefix } from '../catalog/packs.js';
+import {
+  ignoreCorrupt,
+  PackReader,
+  parsePackName,
+  snapshotPackName,
+  snapshotPrefix,
+} from '../catalog/packs.js';
 import { StoredLog } from '../catalog/stored-log.js';
 import type { BackupNode, Survey } from './cluster-source.js';
 import type { FollowLimits } from './limits.js';
@@ -82,11 +88,7 @@ export class SnapshotCopier {
     for (const entry of this.interrupted) {
       const table = tables.find(({ groups }) => entry.groupId in groups);
       const nodes = copies.get(entry.groupId)?.map(({ node }) => node) ?? [];
-      const names = new Set(await this.journal.store.list(snapshotPrefix(entry)));
-      let packs = 0;
-      while (names.delete(snapshotPackName(entry, packs))) packs++;
-      // These are the temporary files of a directory.
-      for (const name of names) if (name.endsWith('.tmp')) await this.journal.store.remove(name);
+      const packs = await this.countIntactPacks(entry);
       if (table === undefined || packs === 0 || nodes.length === 0) entry.isAbandoned = true;
       else void this.work({ table, group: table.groups[entry.groupId]!, nodes, resumed: { entry, packs } });
     }
@@ -115,6 +117,20 @@ export class SnapshotCopier {
       for await (const _ of removeAll(store, await store.list(snapshotPrefix(entry))));
       this.forget(entry);
     }
+  }
+
+  private async countIntactPacks(entry: UnfinishedSnapshot): Promise<number> {
+    const { store } = this.journal;
+    const names = new Set(await store.list(snapshotPrefix(entry)));
+    let packs = 0;
+    while (names.delete(snapshotPackName(entry, packs))) packs++;
+    // An interrupted upload leaves a temporary file in a directory, and a partial object in some S3 servers.
+    for (const name of names) if (name.endsWith('.tmp')) await store.remove(name);
+    if (packs === 0) return 0;
+    const rows = await new PackReader(store)
+      .snapshotPack(snapshotPackName(entry, packs - 1))
+      .catch(ignoreCorrupt);
+    return rows === undefined ? packs - 1 : packs;
   }
 
   private get hasProgress(): boolean {

@@ -54,6 +54,7 @@ export class TableDiscovery {
 
   private add(info: TableInfo, existedMs: number): void {
     const table = emptyTable(this.catalog.timelines.length, info, existedMs);
+    table.floorMs = this.catalog.timeMs;
     table.isContinuous = !this.catalog.preexisting.includes(info.tableId);
     this.catalog.tables[this.keyOf(info)] = table;
   }

@@ -66,8 +66,11 @@ export function stopFollowing(group: GroupHistory): void {
 }
 
 export function openGap(table: TableHistory, reason: string): void {
-  if (table.isContinuous)
-    table.gaps.push({ fromMs: table.periods.at(-1)?.toMs ?? table.existedMs, toMs: 0, reason });
+  if (!table.isContinuous) return;
+  const fromMs = table.periods.at(-1)?.toMs ?? table.floorMs;
+  // A new table may have been created at any time since the previous backup.
+  table.existedMs = Math.min(table.existedMs, fromMs + 1);
+  if (fromMs > 0) table.gaps.push({ fromMs, toMs: 0, reason });
   table.isContinuous = false;
 }
 

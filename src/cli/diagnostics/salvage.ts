@@ -1,7 +1,7 @@
 /** Implements `talus salvage`, which recovers the readable data of a stopped node (`node/salvage/salvage.ts`). */
 
 import { once } from 'node:events';
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import type { Assignment } from '../../node/salvage/inventory.js';
 import {
   hasLosses,
@@ -34,7 +34,8 @@ export function registerSalvage(program: Command): void {
 
 function addAssignment(text: string, earlier: readonly Assignment[] = []): readonly Assignment[] {
   const [, stateId, table, slot] = /^(\d+)=(.+):(\d+)$/.exec(text) ?? [];
-  if (table === undefined) throw new InvalidArgumentError('Expected a value such as 7=default:0.');
+  if (table === undefined)
+    throw new Error(`--assign: ${JSON.stringify(text)} is not valid, expected a value such as 7=default:0`);
   return [...earlier, { stateId: Number(stateId), table, slot: Number(slot) }];
 }
 

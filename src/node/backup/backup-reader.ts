@@ -47,9 +47,16 @@ export class BackupReader implements SlotReader {
   readonly transfers: SnapshotTransfers;
   private readonly throttle: Throttle;
 
-  constructor(private readonly node: BackupReaderDeps) {
+  constructor(
+    private readonly node: BackupReaderDeps,
+    interruptedMsMax?: number,
+  ) {
     this.throttle = new Throttle(node.router.env, node.settings.snapshot);
-    this.transfers = new SnapshotTransfers(node.router.env, (groupId) => this.readState(groupId));
+    this.transfers = new SnapshotTransfers(
+      node.router.env,
+      (groupId) => this.readState(groupId),
+      interruptedMsMax,
+    );
   }
 
   async *readState(groupId: number): AsyncGenerator<SnapshotPart, void> {

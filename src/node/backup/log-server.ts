@@ -3,6 +3,7 @@ import type { LogChunk, LogCopy, LogListing, LogRead } from '../../cluster/log-c
 import { NotReadable, type SlotReader } from '../../rpc/services/backup-service.js';
 import type { LogReader } from '../../rpc/services/log-service.js';
 import { pause } from '../../runtime/env.js';
+import { SALVAGE_RECORD } from '../../slot/model/internal-records.js';
 import { type ScannedLog, scanLogs } from '../../storage/binlog/log-scan.js';
 import type { LogExtent } from '../../storage/binlog/regions.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -23,7 +24,10 @@ const CONFIRM_TIMEOUT_MS = 3000;
 const POLL_MS = 10;
 
 /** Creates a reader that can be used before the node is open. `node` returns undefined until then. */
-export function createBackupReader(node: () => LogServerDeps | undefined): SlotReader & LogReader {
+export function createBackupReader(
+  node: () => LogServerDeps | undefined,
+  interruptedMsMax?: number,
+): SlotReader & LogReader {
   let reader: BackupReader | undefined;
   const openNode = (): LogServerDeps => {
     const open = node();
@@ -31,7 +35,7 @@ export function createBackupReader(node: () => LogServerDeps | undefined): SlotR
     return open;
   };
   const slots = (): BackupReader => {
-    reader ??= new BackupReader(openNode());
+    reader ??= new BackupReader(openNode(), interruptedMsMax);
     return reader;
   };
   return {
@@ -58,7 +62,14 @@ async function listLogs(node: LogServerDeps, confirmTableIds: readonly number[])
     if (retired.has(replicaId) && slot.isClosed) continue;
     const extent = node.binlog.extentOf(replicaId)!;
     const log = { ...descriptor, replicaId, committedIndex: committedIndexOf(slot, extent), droppedMs: 0 };
-    copies.push({ ...toCopy(log, extent), isLeader, isRetired: false, ...confirmations.get(slot) });
+    const salvagedMs = Number((isLeader && slot.state.internal.get(SALVAGE_RECORD)?.toString()) || 0);
+    copies.push({
+      ...toCopy(log, extent),
+      isLeader,
+      isRetired: false,
+      salvagedMs,
+      ...confirmations.get(slot),
+    });
   }
   const droppedTables = [...retired.values()].flatMap(({ table }) => table ?? []);
   return { clusterId: view.topology.clusterId, epoch: view.epoch, copies, droppedTables };
@@ -101,6 +112,7 @@ function toCopy(log: Omit<RetiredLog, keyof LogExtent>, extent: LogExtent): LogC
     isRetired: true,
     droppedMs,
     confirmedMs: 0,
+    salvagedMs: 0,
   };
 }
 

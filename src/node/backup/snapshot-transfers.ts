@@ -66,6 +66,7 @@ export class SnapshotTransfers {
   constructor(
     private readonly env: Pick<Env, 'after'>,
     private readonly open: (groupId: number) => Parts,
+    private readonly interruptedMsMax = INTERRUPTED_MS_MAX,
   ) {}
 
   async *read({ groupId, transferId, offset: startOffset }: SnapshotRead): Parts {
@@ -90,7 +91,7 @@ export class SnapshotTransfers {
       throw new NotReadable('elsewhere', 'another backup has resumed the snapshot');
     } finally {
       if (transfer.reader === reader)
-        this.suspend(transferId, transfer, isInterrupted ? INTERRUPTED_MS_MAX : 0);
+        this.suspend(transferId, transfer, isInterrupted ? this.interruptedMsMax : 0);
     }
   }
 

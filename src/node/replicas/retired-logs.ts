@@ -38,8 +38,7 @@ export class RetiredLogs {
 
   /** An unreadable file costs at most a gap in the backups, so it is deleted. */
   async load(): Promise<void> {
-    const { files, backupsNeedLog } = this.runtime;
-    if (!backupsNeedLog?.()) return;
+    const { files } = this.runtime;
     for (const name of await files.list(RETIRED_DIRECTORY).catch(() => [])) {
       const path = `${RETIRED_DIRECTORY}/${name}`;
       const log = await readJson<RetiredLog>(files, path).catch(() => undefined);

@@ -6,6 +6,8 @@ import { cp, open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { VALUE_LOG_LEVEL } from '../../cluster/features.js';
 import type { Env } from '../../runtime/env.js';
+import { SALVAGE_RECORD } from '../../slot/model/internal-records.js';
+import { internalKey } from '../../slot/model/key-encoding.js';
 import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
 import type { Binlog } from '../../storage/binlog/binlog.js';
 import { openBinlog } from '../../storage/binlog/recovery.js';
@@ -28,7 +30,7 @@ const BINLOG_OPTIONS = {
   freeBytesMin: 0,
   onPinned: () => {},
 };
-const NOT_COPIED = /^(engine|binlog|log$|log\.|pid$|lost\+found$)/;
+const NOT_COPIED = /^(engine|binlog|retired$|log$|log\.|pid$|lost\+found$)/;
 
 export class SalvageOutput {
   private batch: EngineWrite[] = [];
@@ -65,6 +67,11 @@ export class SalvageOutput {
     this.batch.push({ kind: 'put', key, value });
     this.batchBytes += ROW_OVERHEAD_BYTES + key.length + value.length;
     if (this.batchBytes >= BATCH_BYTES) await this.flush();
+  }
+
+  /** Tells backups that the state no longer follows from the log that they have stored. */
+  markAsSalvaged(stateId: number): Promise<void> {
+    return this.put(internalKey(stateId, SALVAGE_RECORD), Buffer.from(String(Math.floor(this.env.wallMs()))));
   }
 
   /** Adds the settings, keys and metadata files of the original directory. */

@@ -70,6 +70,7 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
   summary.quarantined = hasLosses(summary) && hasPeers && !deps.isUnsafe;
   const { output } = deps;
   if (output === undefined) return summary;
+  if (meta !== undefined && hasLosses(summary)) await output.markAsSalvaged(stateId);
   const replicaId = await writeReplica(
     output,
     replica,

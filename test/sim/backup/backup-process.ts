@@ -24,6 +24,7 @@ export const SMALL_LIMITS = {
   logBytesMin: 300_000,
   pollMs: 200,
 };
+export const RESUMABLE_MS = 3000;
 const LATENCY_MS_MAX = 4;
 const FIRST_OWNER_ID = 100_000;
 
@@ -161,7 +162,7 @@ function readerOf(node: Node) {
   if (!readers.has(node))
     readers.set(
       node,
-      createBackupReader(() => node),
+      createBackupReader(() => node, RESUMABLE_MS),
     );
   return readers.get(node)!;
 }

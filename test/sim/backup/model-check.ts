@@ -17,7 +17,7 @@ import type { TableSpec, Target } from '../../everything/target.js';
 import { pick } from '../scenario.js';
 import type { SimCluster } from '../sim-cluster.js';
 import type { SimProcess } from '../sim-env.js';
-import { SimBackups } from './backup-process.js';
+import { RESUMABLE_MS, SimBackups } from './backup-process.js';
 import { restoreAndStart } from './restored-node.js';
 
 interface Moment {
@@ -53,9 +53,14 @@ export class BackupCheck implements RunObserver {
   async betweenRounds(tables: readonly TableSpec[], states: readonly Model[]): Promise<void> {
     const { target, random, backups } = this;
     const timeMs = target.wallMs() + MARGIN_MS;
-    if (backups.results.length > 0)
-      this.moments.push({ timeMs, tables, states: states.map((state) => state.fork()) });
     await target.sleep(2 * MARGIN_MS);
+    // An async table may still lose the writes that are not committed.
+    const isCommitted = this.sim
+      .groupIds()
+      .every((id) => this.sim.replicasOf(id).every((slot) => !slot.hasUncommitted));
+    const durable = tables.filter(({ isAsync }) => isCommitted || !isAsync);
+    if (timeMs > (backups.results[0]?.timeMs ?? timeMs))
+      this.moments.push({ timeMs, tables: durable, states: states.map((state) => state.fork()) });
     if (oneIn(random, 5)) void target.sleep(random.below(100)).then(() => this.killAll());
     if (oneIn(random, this.running.size > 0 ? 15 : backups.results.length > 0 ? 3 : 1)) this.startProcess();
   }
@@ -65,6 +70,7 @@ export class BackupCheck implements RunObserver {
     const { backups, random } = this;
     this.killAll();
     await backups.once();
+    await this.target.sleep(RESUMABLE_MS);
     const inventory = await Inventory.open(backups.store, assert.fail);
     const check = new ObjectCheck(backups.store, new PackReader(backups.store));
     await check.run(inventory);
