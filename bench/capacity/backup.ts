@@ -206,7 +206,7 @@ class BackupBench {
       if (!backup.isRunning) throw new Error(`the backup ended too early: ${backup.output}`);
     };
     await reach(0.05);
-    await this.split();
+    const split = this.split().then(() => this.report.check('a slot was split during the backup', backup.code !== 0));
     await reach(0.3);
     await backup.stop('SIGKILL');
     this.report.line(`killed the backup at ${(this.storedBytes / MB).toFixed(0)} MB`);
@@ -215,7 +215,7 @@ class BackupBench {
     await this.s3.stop('SIGKILL');
     await sleep(1000 * this.options.number('outage-seconds'));
     await this.startS3(Number(new URL(process.env.AWS_ENDPOINT_URL!).port));
-    await this.finished(backup);
+    await Promise.all([this.finished(backup), split]);
   }
 
   private async startS3(port: number): Promise<void> {
@@ -234,8 +234,12 @@ class BackupBench {
       .reduce((sum, bytes) => sum + bytes, 0);
   }
 
-  private split(): Promise<string> {
-    return this.finished(this.admin('slot', 'split', 'default', '0', '--wait'));
+  /** Waits for its turn if PM is splitting the slot because of its size. */
+  private async split(): Promise<void> {
+    for (; ; await sleep(5000)) {
+      const child = this.admin('slot', 'split', 'default', '0', '--wait');
+      if (!(await child.done).stderr.includes('already being split')) return void (await this.finished(child));
+    }
   }
 
   private admin(...args: string[]): Child {
