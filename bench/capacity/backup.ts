@@ -206,7 +206,9 @@ class BackupBench {
       if (!backup.isRunning) throw new Error(`the backup ended too early: ${backup.output}`);
     };
     await reach(0.05);
-    const split = this.split().then(() => this.report.check('a slot was split during the backup', backup.code !== 0));
+    const split = this.split().then(() =>
+      this.report.check('a slot was split during the backup', backup.code !== 0),
+    );
     await reach(0.3);
     await backup.stop('SIGKILL');
     this.report.line(`killed the backup at ${(this.storedBytes / MB).toFixed(0)} MB`);
@@ -238,7 +240,8 @@ class BackupBench {
   private async split(): Promise<void> {
     for (; ; await sleep(5000)) {
       const child = this.admin('slot', 'split', 'default', '0', '--wait');
-      if (!(await child.done).stderr.includes('already being split')) return void (await this.finished(child));
+      if (!(await child.done).stderr.includes('already being split'))
+        return void (await this.finished(child));
     }
   }
 

@@ -2,9 +2,9 @@
  * Deletes the objects that no backup needs. An object is deleted only after a committed record has stopped referring
  * to it, and before the record that leads to it, so an interrupted cleanup loses nothing and is completed by the next.
  */
-import { minOf } from '../../util/lists.js';
+import { maxOf, minOf } from '../../util/lists.js';
 import type { BackupStore } from '../store.js';
-import { allBases, type Catalog, type TableHistory } from './history.js';
+import { allBases, type Catalog, groupsOf, packedSnapshots, type TableHistory } from './history.js';
 import type { Journal } from './journal.js';
 import {
   ignoreCorrupt,
@@ -44,6 +44,24 @@ export async function removeUncommitted(journal: Journal): Promise<void> {
 }
 
 /**
+ * Continues from a version that is older than some unreadable records. What they refer to must not pass for
+ * uncommitted, because they may yet be repaired.
+ */
+export async function continuePastUnreadable(journal: Journal): Promise<void> {
+  const { store, catalog } = journal;
+  const numberAfter = async (prefix: string, min: number): Promise<number> =>
+    maxOf(
+      (await store.list(prefix)).map((name) => 1 + (parsePackName(name)?.number ?? 0)),
+      min,
+    );
+  catalog.logBytes = await numberAfter(LOGS_PREFIX, catalog.logBytes);
+  catalog.nextSnapshot = await numberAfter(PACKS_PREFIX, catalog.nextSnapshot);
+  catalog.copying = [];
+  journal.needsCheckpoint = true;
+  await journal.commit();
+}
+
+/**
  * Removes the restore points before `beforeMs` from the working copy, except for the newest one of each table in
  * `current`. Returns the cleanup to run once that is committed, or undefined if nothing has expired.
  */
@@ -53,17 +71,25 @@ export function expireBefore(
   current: readonly TableHistory[],
 ): Cleanup | undefined {
   const { catalog, records } = journal;
+  const lastExpired = records.findLast(({ timeMs = beforeMs }) => timeMs < beforeMs)?.number ?? 0;
+  // A backup that was taken while the clocks were ahead expires with its successors.
+  const isRetained = ({ timeMs = 0, number }: RecordName): boolean =>
+    timeMs >= beforeMs && (timeMs <= catalog.timeMs || number > lastExpired);
+  // The last point of a dropped table does not belong to a backup.
+  const lastPoints = Object.values(catalog.tables).flatMap((table) =>
+    table.periods.slice(-1).filter(({ toMs }) => toMs >= beforeMs || current.includes(table)),
+  );
   const needed = minOf(
-    current.flatMap(({ periods }) => periods.at(-1)?.lastRecord ?? []),
-    records.find(({ timeMs = 0 }) => timeMs >= beforeMs)?.number,
+    lastPoints.map(({ lastRecord }) => lastRecord),
+    records.find(isRetained)?.number,
   );
   const kept = records.findLastIndex(({ isCheckpoint, number }) => isCheckpoint && number <= needed);
   const expired = records.slice(0, Math.max(0, kept));
   const lastPoint = expired.findLast(({ timeMs }) => timeMs !== undefined);
   if (expired.length === 0) return undefined;
-  if (lastPoint !== undefined) forgetThrough(catalog, lastPoint, current);
+  forgetThrough(catalog, { ...expired.at(-1)!, timeMs: lastPoint?.timeMs }, current);
   records.splice(0, kept);
-  return removeBefore(journal.store, records[0]!, expired);
+  return removeBefore(journal, records[0]!);
 }
 
 function forgetThrough(
@@ -76,36 +102,43 @@ function forgetThrough(
     table.gaps = table.gaps.filter(({ toMs }) => toMs === 0 || toMs > timeMs);
     const [oldest] = table.periods;
     if (oldest !== undefined && oldest.firstRecord <= number) {
-      oldest.fromMs = Math.min(timeMs + 1, oldest.toMs);
+      oldest.fromMs = Math.min(Math.max(oldest.fromMs, timeMs + 1), oldest.toMs);
       oldest.firstRecord = number + 1;
     }
-    if (oldest !== undefined || current.includes(table) || table.existedMs > timeMs) continue;
+    if (oldest !== undefined || current.includes(table) || table.existedMs >= timeMs) continue;
     delete catalog.tables[key];
     catalog.preexisting.push(table.settings.tableId);
   }
 }
 
-async function* removeBefore(
-  store: BackupStore,
-  oldest: RecordName,
-  expired: readonly RecordName[],
-): Cleanup {
+function oldestLogOffset(catalog: Catalog): number {
+  const users = [...allBases(catalog), ...Object.values(catalog.tables).flatMap(groupsOf)];
+  return minOf(
+    users.flatMap(({ logOffset }) => logOffset ?? []),
+    catalog.logBytes,
+  );
+}
+
+async function* removeBefore({ store, catalog: newest }: Journal, oldest: RecordName): Cleanup {
   const catalog = await new CatalogReader(store).load(oldest.name).catch(ignoreCorrupt);
-  const offsets = catalog === undefined ? [0] : allBases(catalog).flatMap(({ logOffset }) => logOffset ?? []);
-  const offset = minOf(offsets, catalog?.logBytes);
+  // If the oldest version is unreadable, a later cleanup finds out what is still needed.
+  if (catalog === undefined) return;
+  const offset = Math.min(oldestLogOffset(catalog), oldestLogOffset(newest));
+  const used = new Set(packedSnapshots([catalog, newest].flatMap(allBases)).map(({ number }) => number));
   const logs = await store.list(LOGS_PREFIX);
   yield* removeAll(
     store,
     logs.filter((name) => (parsePackName(name)?.number ?? offset) < offset),
   );
-  for (const { name } of [...expired, oldest]) {
+  const names = await store.list(CATALOG_PREFIX);
+  const expired = names.filter((name) => /\/[0-9a-f]{16}-/.test(name) && name < oldest.name);
+  for (const name of [...expired, oldest.name]) {
     const record = await readRecord(store, name).catch(ignoreCorrupt);
-    yield* removeAll(store, record?.released.flatMap(snapshotPackNames) ?? []);
+    yield* removeAll(
+      store,
+      record?.released.filter(({ number }) => !used.has(number)).flatMap(snapshotPackNames) ?? [],
+    );
     yield;
   }
-  const names = await store.list(CATALOG_PREFIX);
-  yield* removeAll(
-    store,
-    names.filter((name) => /\/[0-9a-f]{16}-/.test(name) && name < oldest.name),
-  );
+  yield* removeAll(store, expired);
 }

@@ -71,7 +71,10 @@ export class Fence {
   }
 }
 
-/** Waits until the newest writer has finished or died. A single backup does not wait for a continuous one. */
+/**
+ * Waits until the newest writer has finished or died. A single backup does not wait for a continuous one, and two
+ * continuous ones take turns, because they may have different tables.
+ */
 export async function awaitTurn(store: BackupStore, env: Env, activity: Activity): Promise<void> {
   let seen = { marker: '', atMs: env.monotonicMs() };
   while (env.monotonicMs() < seen.atMs + SILENCE_MS_MAX) {
@@ -80,7 +83,8 @@ export async function awaitTurn(store: BackupStore, env: Env, activity: Activity
     if (writer === undefined) return;
     const marker = String(await store.get(WRITERS_PREFIX + writer));
     if (marker.startsWith('done') || (activity === 'once' && marker.startsWith('continuous'))) return;
-    if (marker !== seen.marker) seen = { marker, atMs: env.monotonicMs() };
+    if (marker !== seen.marker && !marker.startsWith('continuous'))
+      seen = { marker, atMs: env.monotonicMs() };
   }
 }
 

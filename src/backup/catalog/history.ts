@@ -89,6 +89,8 @@ export interface GroupHistory {
   readonly log: LogIndex;
   /** The stored log has every entry after this index, up to `lastIndex`. Absent while the log is not followed. */
   followedFrom?: number | undefined;
+  /** The offset of the oldest log pack with entries that were stored while no base led to them. */
+  logOffset?: number | undefined;
   lastIndex: number;
   lastTerm: number;
   /** True if `lastIndex` is the entry with which the group gave up its keys in a merge. */

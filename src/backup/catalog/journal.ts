@@ -14,6 +14,8 @@ const CHECKPOINT_INTERVAL_MS = 3_600_000;
 export class Journal {
   /** The working copy. Every object that it refers to must be in the store before it is committed. */
   readonly catalog: Catalog;
+  /** Makes the next record independent of all earlier ones. */
+  needsCheckpoint = false;
 
   constructor(
     readonly store: BackupStore,
@@ -33,7 +35,7 @@ export class Journal {
     const { store, fence, records, committed } = this;
     const catalog = JSON.parse(JSON.stringify(this.catalog)) as Catalog;
     const used = new Set(packedSnapshots(allBases(catalog)).map(({ number }) => number));
-    const isCheckpoint = this.isCheckpointDue(timeMs);
+    const isCheckpoint = this.needsCheckpoint || this.isCheckpointDue(timeMs);
     const record: CatalogRecord = {
       format: CATALOG_FORMAT,
       ...(!isCheckpoint && { parent: records.at(-1)!.name }),
@@ -45,11 +47,14 @@ export class Journal {
     await fence.check();
     records.push(name);
     this.committed = catalog;
+    this.needsCheckpoint = false;
+    await fence.refreshIfDue();
   }
 
-  private isCheckpointDue(timeMs = 0): boolean {
+  private isCheckpointDue(timeMs: number | undefined): boolean {
     const chain = this.records.slice(this.records.findLastIndex(({ isCheckpoint }) => isCheckpoint));
-    const oldestMs = chain.find((record) => record.timeMs !== undefined)?.timeMs ?? timeMs;
-    return chain.length === 0 || chain.length > PATCHES_MAX || timeMs - oldestMs >= CHECKPOINT_INTERVAL_MS;
+    const oldestMs = chain.find((record) => record.timeMs !== undefined)?.timeMs;
+    const ageMs = timeMs === undefined || oldestMs === undefined ? 0 : Math.abs(timeMs - oldestMs);
+    return chain.length === 0 || chain.length > PATCHES_MAX || ageMs >= CHECKPOINT_INTERVAL_MS;
   }
 }

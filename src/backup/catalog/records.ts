@@ -114,7 +114,11 @@ export class CatalogReader {
       try {
         return await this.load(records.at(-1)!.name);
       } catch (error) {
-        if (!(error instanceof CorruptObject) || records.length === 1) throw error;
+        if (!(error instanceof CorruptObject)) throw error;
+        if (records.length === 1)
+          throw new Error(
+            `${error.message}, and all backups in this location depend on it: put it back, or use another location`,
+          );
         if (error !== reported) note(`${error.message}: ignoring the backups that depend on it`);
         reported = error;
       }

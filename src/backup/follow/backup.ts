@@ -82,6 +82,8 @@ class BackupLoop {
   async run(): Promise<void> {
     const { session, request } = this;
     try {
+      // The backup may need the space.
+      for await (const _ of session.prune());
       if (request.isFull) session.requestFull();
       do {
         await this.backUp();
@@ -133,7 +135,8 @@ class BackupLoop {
   private async tryBackup(mayBePartial: boolean): Promise<string | undefined> {
     const { session } = this;
     const { points, problem } = await session.attempt();
-    if (points.length === 0 || (problem !== undefined && !mayBePartial)) return problem ?? 'no table is left';
+    if (points.length === 0 || (problem !== undefined && !mayBePartial))
+      return problem ?? 'there is no table to back up';
     const timeMs = await session.publish(points);
     if (problem !== undefined) return problem;
     const tables = points.map(({ table }) => table.settings.name);

@@ -6,6 +6,7 @@ import { encodeEntries } from '../../storage/binlog/record.js';
 import { u32 } from '../../util/bytes.js';
 import type { Extent, GroupHistory, RangeSummary, TableHistory } from '../catalog/history.js';
 import type { Journal } from '../catalog/journal.js';
+import { baseAt } from '../catalog/lineage.js';
 import { logPackName } from '../catalog/packs.js';
 import type { FollowLimits } from './limits.js';
 import { trackRangeChange } from './table-events.js';
@@ -87,6 +88,7 @@ export class LogPacker {
     for (const [group, { first, last, chunks, summary }] of this.open) {
       const { log } = group;
       log.recent[first] = { first, last, entries: [append(chunks)], summary };
+      if (baseAt(group, last) === undefined) group.logOffset ??= this.journal.catalog.logBytes;
       group.logCost += RANGE_COST_BYTES;
       for (const base of group.bases) if (base.index < last) base.logOffset ??= this.journal.catalog.logBytes;
       if (Object.keys(log.recent).length < this.limits.recentRangesMax) continue;

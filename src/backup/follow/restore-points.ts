@@ -5,17 +5,29 @@
  * an entry in them may depend on a later entry of another group, through a cross-slot transaction. But that entry
  * was committed before the second survey started, so the point can be restored once the second answers are stored.
  */
-import { minOf } from '../../util/lists.js';
+import { maxOf, minOf } from '../../util/lists.js';
 import { Cut, positionsOf } from '../catalog/cut.js';
 import { groupsOf, type TableHistory } from '../catalog/history.js';
 import { currentLineage, isRestorable, type Positions } from '../catalog/lineage.js';
-import type { NodeCopy, Survey } from './cluster-source.js';
+import type { ClusterSource, NodeCopy, Survey } from './cluster-source.js';
 import { isFollowed } from './table-events.js';
 
 export interface RestorePoint {
   readonly table: TableHistory;
   readonly positions: Positions;
   readonly timeMs: number;
+}
+
+const SPREAD_MS_MAX = 250;
+const SURVEYS_MAX = 4;
+
+/** Repeats the survey if a node was late, because the point would include writes from well after its time. */
+export async function surveyAtOnce(source: ClusterSource, tableIds: readonly number[]): Promise<Survey> {
+  for (let count = 1; ; count++) {
+    const survey = await source.survey(tableIds);
+    const times = [...survey.copies.values()].flat().flatMap(({ confirmedMs }) => confirmedMs || []);
+    if (maxOf(times) - minOf(times) <= SPREAD_MS_MAX || count === SURVEYS_MAX) return survey;
+  }
 }
 
 export function copiesOf({ settings }: TableHistory, { copies }: Survey): NodeCopy[] {

@@ -11,7 +11,7 @@ import { userTables } from '../../cluster/manager-table.js';
 import type { Topology } from '../../cluster/topology.js';
 import type { Env } from '../../runtime/env.js';
 import { minOf } from '../../util/lists.js';
-import { type Cleanup, expireBefore, removeUncommitted } from '../catalog/cleanup.js';
+import { type Cleanup, continuePastUnreadable, expireBefore, removeUncommitted } from '../catalog/cleanup.js';
 import { Fence } from '../catalog/fence.js';
 import { listManifests, pruneManifests, readManifest } from '../catalog/format-1.js';
 import { emptyCatalog, groupsOf, type TableHistory } from '../catalog/history.js';
@@ -29,6 +29,7 @@ import {
   hasLostEntries,
   hasUnknownAncestor,
   type RestorePoint,
+  surveyAtOnce,
   unconfirmedSlot,
   withFinalLogs,
 } from './restore-points.js';
@@ -100,9 +101,10 @@ export class BackupSession {
     const fence = await Fence.acquire(store, env, options.intervalMs > 0 ? 'continuous' : 'once');
     const records = await listRecords(store);
     const { tables: _, ...cluster } = topology;
-    const catalog = (await reader.loadNewest(records, note)) ?? emptyCatalog(cluster);
+    const intact = [...records];
+    const catalog = (await reader.loadNewest(intact, note)) ?? emptyCatalog(cluster);
     const journal = new Journal(store, fence, records, catalog);
-    await removeUncommitted(journal);
+    await (intact.length < records.length ? continuePastUnreadable(journal) : removeUncommitted(journal));
     const session = new BackupSession(options, source, journal);
     session.discovery.start(topology);
     return session;
@@ -122,6 +124,7 @@ export class BackupSession {
 
   /** Starts to replace all snapshots, or continues an interrupted attempt to do so. */
   requestFull(): void {
+    this.journal.needsCheckpoint = true;
     for (const table of this.discovery.tables) table.fullFrom ??= this.journal.catalog.nextSnapshot;
   }
 
@@ -139,15 +142,19 @@ export class BackupSession {
   /** Looks for a restore point in every table. Nothing else may be called before the points are published. */
   async attempt(): Promise<Attempt> {
     const { tables } = this.discovery;
+    if (tables.length === 0 && this.options.tables.length > 0)
+      throw new Error(
+        'no table is left to back up: `talus backup list` shows how far the dropped ones can be restored',
+      );
     const tableIds = tables.map(({ settings }) => settings.tableId);
     const stored = new Map(tables.flatMap(groupsOf).map(({ groupId, lastIndex }) => [groupId, lastIndex]));
-    const first = await this.source.survey(tableIds);
+    const first = await surveyAtOnce(this.source, tableIds);
     const second = await this.source.survey(tableIds);
     for (const table of tables)
       if (hasLostEntries(table, stored, first)) await this.follower.startOver(table);
     const caughtUp = await this.catchUp(second);
     const points: RestorePoint[] = [];
-    let problem = tables.length === 0 ? 'there is no table to back up' : undefined;
+    let problem: string | undefined;
     for (const table of this.discovery.tables) {
       if (caughtUp.has(table) && hasUnknownAncestor(table, second)) openGap(table, LOG_DISCARDED);
       const point = caughtUp.has(table) ? findRestorePoint(table, first, second) : undefined;
@@ -164,6 +171,7 @@ export class BackupSession {
     const timeMs =
       slotMs < catalog.timeMs - CLOCK_SKEW_MS_MAX ? slotMs : Math.max(slotMs, catalog.timeMs + 1);
     catalog.security = strictestSecurity(await this.source.describe().catch(() => [])) ?? catalog.security;
+    await this.copier.forgetAbandoned();
     catalog.timeMs = timeMs;
     for (const { table, positions } of points)
       addRestorePoint(table, positions, timeMs, this.journal.nextNumber);
@@ -183,7 +191,8 @@ export class BackupSession {
     const cleanup = expireBefore(this.journal, beforeMs, this.discovery.tables);
     if (cleanup !== undefined) await this.packer.commit();
     yield* cleanup ?? [];
-    yield* pruneManifests(store, beforeMs, note);
+    if (this.discovery.tables.every(({ periods }) => periods.length > 0))
+      yield* pruneManifests(store, beforeMs, note);
   }
 
   /** Lets a waiting process take over. */

@@ -55,6 +55,8 @@ export class SnapshotCopier {
   /** Keyed by group id. Includes the finished copies that are not in the catalog yet. */
   private readonly running = new Map<number, Running>();
   private interrupted: readonly UnfinishedSnapshot[];
+  /** The abandoned snapshots whose packs have been deleted once. */
+  private readonly deleted = new Set<UnfinishedSnapshot>();
   private workers = 0;
   private collectedBytes = 0;
   private storeError: unknown;
@@ -105,18 +107,35 @@ export class SnapshotCopier {
   async commitProgress(): Promise<void> {
     if (this.storeError !== undefined) throw this.storeError;
     if (!this.hasProgress) return;
-    const { catalog, store } = this.journal;
     await this.packer.flush();
     for (const running of [...this.running.values()]) {
       running.isRecorded = true;
       if (running.base !== undefined) await this.collect(running, running.base);
     }
-    const abandoned = catalog.copying.filter(({ isAbandoned }) => isAbandoned);
+    const { abandoned } = this;
     await this.packer.commit();
     for (const entry of abandoned) {
-      for await (const _ of removeAll(store, await store.list(snapshotPrefix(entry))));
+      await this.removePacks(entry);
+      this.deleted.add(entry);
+    }
+  }
+
+  /** Deletes the abandoned snapshots once more, because an upload of the previous writer may have arrived late. */
+  async forgetAbandoned(): Promise<void> {
+    for (const entry of this.deleted) {
+      await this.removePacks(entry);
       this.forget(entry);
     }
+    this.deleted.clear();
+  }
+
+  private get abandoned(): UnfinishedSnapshot[] {
+    return this.journal.catalog.copying.filter((entry) => entry.isAbandoned && !this.deleted.has(entry));
+  }
+
+  private async removePacks(entry: UnfinishedSnapshot): Promise<void> {
+    const { store } = this.journal;
+    for await (const _ of removeAll(store, await store.list(snapshotPrefix(entry))));
   }
 
   private async countIntactPacks(entry: UnfinishedSnapshot): Promise<number> {
@@ -136,10 +155,7 @@ export class SnapshotCopier {
   private get hasProgress(): boolean {
     const isNews = ({ base, copy, isRecorded }: Running): boolean =>
       base !== undefined || (copy.packs > 0 && !isRecorded);
-    return (
-      [...this.running.values()].some(isNews) ||
-      this.journal.catalog.copying.some(({ isAbandoned }) => isAbandoned)
-    );
+    return [...this.running.values()].some(isNews) || this.abandoned.length > 0;
   }
 
   private async collect({ table, group, copy }: Running, base: NonNullable<Running['base']>): Promise<void> {
@@ -148,6 +164,7 @@ export class SnapshotCopier {
     if (copy.entry.isAbandoned) return;
     const [next] = await new StoredLog(new PackReader(this.journal.store), group).ranges(base.index);
     group.bases.push({ ...base, logOffset: next && parsePackName(next.entries[0]!.pack)!.number });
+    group.logOffset = undefined;
     group.snapshotCost = base.snapshot.bytes;
     group.logCost = Math.max(0, group.logCost - copy.logCost!);
     this.copied.add(group);

@@ -46,7 +46,7 @@ export class TableDiscovery {
       const table = catalog.tables[this.keyOf(info)];
       if (table !== undefined) table.settings = settingsOf(info);
       else if (this.isSelected(info)) this.add(info, nowMs);
-      else this.omit(info);
+      else if (tables.includes(info)) catalog.omitted.push(info.name);
     }
     for (const table of this.tables)
       if (table.isContinuous && table.periods.length === 0) addInitialGroups(table, survey);
@@ -57,12 +57,6 @@ export class TableDiscovery {
     table.floorMs = this.catalog.timeMs;
     table.isContinuous = !this.catalog.preexisting.includes(info.tableId);
     this.catalog.tables[this.keyOf(info)] = table;
-  }
-
-  private omit({ name, tableId }: TableInfo): void {
-    const { omitted, preexisting } = this.catalog;
-    omitted.push(name);
-    if (!preexisting.includes(tableId)) preexisting.push(tableId);
   }
 
   private keyOf({ tableId }: TableInfo): string {

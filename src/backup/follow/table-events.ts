@@ -116,6 +116,7 @@ export function trimHistory(table: TableHistory): boolean {
   }
   let hasReleased = false;
   for (const group of groupsOf(table)) {
+    group.logOffset = undefined;
     hasReleased ||= group.bases.some((base) => base.snapshot !== undefined && !needed.has(base));
     group.bases = group.bases.filter((base) => needed.has(base));
     if (group.bases.length === 0) delete table.groups[group.groupId];

@@ -1,6 +1,7 @@
 /** What a backup location can restore, in both formats: its backups, and the periods of each table. */
 import { listManifests, type ManifestName, readManifest, toCatalog } from '../catalog/format-1.js';
 import type { Catalog, Period, TableHistory } from '../catalog/history.js';
+import { ignoreCorrupt } from '../catalog/packs.js';
 import { CatalogReader, listRecords, type Note, type RecordName } from '../catalog/records.js';
 import type { BackupStore } from '../store.js';
 
@@ -93,17 +94,25 @@ export class Inventory {
       const catalog = await this.convert(lastRecord);
       return { catalog, table: catalog.tables[key]! };
     }
+    let failure: Error | undefined;
     for (const { name, number, timeMs: pointMs = 0 } of this.records) {
       // The last point of a dropped table does not belong to a backup.
       if (number < firstRecord || number > lastRecord || (pointMs < timeMs && number < lastRecord)) continue;
-      const catalog = await this.reader.load(name);
-      const table = catalog.tables[key];
-      if (table?.periods.at(-1)?.lastRecord !== number) continue;
+      const catalog = await this.reader.load(name).catch((error: Error) => {
+        // A later writer may have read the same entries again.
+        failure ??= error;
+        return ignoreCorrupt(error);
+      });
+      const table = catalog?.tables[key];
+      if (catalog === undefined || table?.periods.at(-1)?.lastRecord !== number) continue;
       if (table.floorMs <= timeMs) return { catalog, table };
       break;
     }
-    throw new Error(
-      `the catalog record for ${new Date(timeMs).toISOString()} is missing from the backup location`,
+    throw (
+      failure ??
+      new Error(
+        `the catalog record for ${new Date(timeMs).toISOString()} is missing from the backup location`,
+      )
     );
   }
 

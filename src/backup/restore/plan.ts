@@ -7,7 +7,7 @@ import { maxOf, pushAll } from '../../util/lists.js';
 import { Cut, positionsOf } from '../catalog/cut.js';
 import type { GroupHistory, LogRange } from '../catalog/history.js';
 import { baseAt, intervalAt, isRestorable } from '../catalog/lineage.js';
-import type { PackReader } from '../catalog/packs.js';
+import { ignoreCorrupt, type PackReader } from '../catalog/packs.js';
 import { StoredLog } from '../catalog/stored-log.js';
 import { extendToConsistentCut, type TxnLogRecord, txnRecordsOf } from './consistent-cut.js';
 import type { SelectedTable } from './selection.js';
@@ -39,8 +39,14 @@ export async function planRestore(
   selected: readonly SelectedTable[],
 ): Promise<TablePlan[]> {
   const plans: TablePlan[] = [];
-  for (const tables of groupBy(selected, ({ timeMs }) => timeMs).values())
-    pushAll(plans, await planTogether(packs, tables));
+  for (const tables of groupBy(selected, ({ timeMs }) => timeMs).values()) {
+    // Corruption in another table must not prevent the restore. That table then counts as not backed up.
+    const wanted = tables.filter(({ isWanted }) => isWanted);
+    pushAll(
+      plans,
+      (await planTogether(packs, tables).catch(ignoreCorrupt)) ?? (await planTogether(packs, wanted)),
+    );
+  }
   return plans;
 }
 

@@ -27,6 +27,8 @@ interface Matches {
   readonly lacking: readonly string[];
 }
 
+const DAY_MS = 86_400_000;
+
 const iso = (timeMs: number): string => new Date(timeMs).toISOString();
 const nameOf = ({ settings }: ListedTable): string => settings.name;
 const quote = (names: readonly string[]): string =>
@@ -56,10 +58,22 @@ export async function selectTables(inventory: Inventory, target: RestoreTarget):
   const times = found.matches.filter(isWanted).map(timeOf);
   const selected: SelectedTable[] = [];
   for (const match of found.matches.filter((one) => times.includes(timeOf(one)))) {
-    const version = await inventory.versionAt(match.listed, match.period, timeOf(match));
+    const period =
+      toMs === undefined || backup !== undefined ? match.period : likeliestPeriod(inventory, match, toMs);
+    const version = await inventory.versionAt(match.listed, period, timeOf(match));
     selected.push({ ...version, timeMs: timeOf(match), isWanted: isWanted(match) });
   }
   return selected;
+}
+
+/** A period that merely spans a jump of the clocks yields to one that has a backup days closer to the time. */
+function likeliestPeriod({ backups }: Inventory, { listed }: Match, timeMs: number): Period {
+  const daysToBackup = ({ firstRecord, toMs }: Period): number => {
+    const next = backups.find((backup) => backup.record >= firstRecord && backup.timeMs >= timeMs);
+    return Math.floor(((next?.timeMs ?? toMs) - timeMs) / DAY_MS);
+  };
+  const covering = listed.periods.filter(({ fromMs, toMs }) => fromMs <= timeMs && timeMs <= toMs);
+  return covering.sort((one, other) => daysToBackup(one) - daysToBackup(other))[0]!;
 }
 
 function isComplete({ matches, lacking }: Matches): boolean {

@@ -55,7 +55,14 @@ export class BackupCase extends SimBackups {
   /** Returns a time between the earlier writes and the later ones. */
   async moment(): Promise<number> {
     await this.target.sleep(2 * CLOCK_MARGIN_MS);
-    return this.target.wallMs() - CLOCK_MARGIN_MS;
+    return this.target.wallMs() + this.wallOffsetMs - CLOCK_MARGIN_MS;
+  }
+
+  /** The scenario's `wallOffsetMsMax` must allow the offset. */
+  async setClocks(offsetMs: number): Promise<void> {
+    for (const clock of [this, ...this.sim.machines.map((machine) => machine.clock)])
+      clock.wallOffsetMs = offsetMs;
+    await this.target.sleep(3000);
   }
 
   async until(condition: () => boolean): Promise<void> {

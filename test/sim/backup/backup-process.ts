@@ -55,6 +55,10 @@ export class SimBackups {
   status: BackupStatus | undefined;
   /** Called before each request to the store. It may delay or fail the request. */
   onRequest = (_method: string, _name: string): unknown => undefined;
+  /** How far the clock of each new process is ahead. */
+  wallOffsetMs = 0;
+  /** Called before a node is asked to confirm its logs. It may delay the request. */
+  onConfirm = (_node: number): unknown => undefined;
   private processes = 0;
 
   constructor(readonly sim: SimCluster) {}
@@ -62,7 +66,7 @@ export class SimBackups {
   /** A process on a machine of its own. */
   newProcess(): SimProcess {
     const ownerId = FIRST_OWNER_ID + ++this.processes;
-    const clock = { rate: 1, wallOffsetMs: 0, suspensions: [] };
+    const clock = { rate: 1, wallOffsetMs: this.wallOffsetMs, suspensions: [] };
     return new SimProcess(this.sim.scheduler, ownerId, clock, this.sim.rng(ownerId), silentLog);
   }
 
@@ -140,11 +144,13 @@ export class SimBackups {
     return {
       topology: () => call((node) => node.publishedTopology().topology),
       describe: () => call(() => ({ restoredFrom: '', security: undefined })),
-      listLogs: (tableIds) =>
-        call((node) => {
+      listLogs: async (tableIds) => {
+        if (tableIds.length > 0) await this.onConfirm(machine.number);
+        return call((node) => {
           machine.isBackedUp = true;
           return readerOf(node).listLogs(tableIds);
-        }),
+        });
+      },
       readLogs: (reads) => stream((node) => readerOf(node).readLogs(reads)),
       readSnapshot: (read) => stream((node) => readerOf(node).readSnapshot(read)),
       reportStatus: (status) =>

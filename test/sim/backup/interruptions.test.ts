@@ -172,3 +172,36 @@ test('every corrupt or missing object is found, and a full backup does not depen
     await run.once({ isFull: true });
     assert.deepEqual(await run.restored({}, 'default dbsize'), [':20']);
   }));
+
+test('a backup deletes nothing because a record is missing, and a full one needs no earlier record', () =>
+  backupCase({}, async (run) => {
+    const { objects } = run.store;
+    await run.fill(10);
+    for (const value of [1, 2, 3]) await run.call(`default set a ${value}`).then(() => run.once());
+    const before = new Map(objects);
+    const missing = run.names('catalog/').at(-2)!;
+    objects.delete(missing);
+    await run.once();
+    await run.once();
+    assert.deepEqual(
+      [...before.keys()].filter((name) => !objects.has(name) && !name.startsWith('writers/')),
+      [missing],
+    );
+    assert.deepEqual(await run.restored({ toMs: run.results[1]!.timeMs }, 'default get a'), ['"2"']);
+    const earlier = run.names('');
+    await run.once({ isFull: true });
+    for (const name of earlier) objects.delete(name);
+    assert.deepEqual(await run.restored({}, 'default get a'), ['"3"']);
+  }));
+
+test('two continuous backups of different tables take turns', () =>
+  backupCase({}, async (run) => {
+    await run.createTable('orders');
+    for (const table of ['orders', 'default']) {
+      run.start({ tables: [table], intervalMs: 10_000 });
+      await run.target.sleep(2000);
+    }
+    await run.call('orders set a 1');
+    await run.until(() => run.results.at(-1)!.tables.includes('orders'));
+    assert.deepEqual(await run.restored({}, 'orders get a'), ['"1"']);
+  }));

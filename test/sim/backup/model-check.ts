@@ -27,6 +27,8 @@ interface Moment {
 }
 
 const RESTORES = 5;
+/** Leaves enough rounds to restore to. */
+const FIRST_BACKUP_ROUND_MAX = 10;
 /** How far a slot's clock may be from the true time. */
 const MARGIN_MS = 30;
 
@@ -38,7 +40,9 @@ export function exceedsRetention({ seed }: Plan): boolean {
 export class BackupCheck implements RunObserver {
   private readonly backups: SimBackups;
   private readonly random: Random;
+  private readonly keepMs: number;
   private readonly moments: Moment[] = [];
+  private rounds = 0;
   private readonly running = new Set<SimProcess>();
 
   constructor(
@@ -48,10 +52,19 @@ export class BackupCheck implements RunObserver {
   ) {
     this.backups = new SimBackups(sim);
     this.random = sim.rng(71);
+    this.keepMs = pick(this.random, [5000, 1e9]);
+    const uploadMs = pick(this.random, [0, 0, 100]);
+    this.backups.onRequest = (method, name) =>
+      method === 'put' && name.startsWith('packs/') && target.sleep(uploadMs);
   }
 
   async betweenRounds(tables: readonly TableSpec[], states: readonly Model[]): Promise<void> {
     const { target, random, backups } = this;
+    if (++this.rounds === FIRST_BACKUP_ROUND_MAX && backups.results.length === 0) {
+      this.killAll();
+      await target.settle();
+      await backups.once();
+    }
     const timeMs = target.wallMs() + MARGIN_MS;
     await target.sleep(2 * MARGIN_MS);
     // An async table may still lose the writes that are not committed.
@@ -69,7 +82,7 @@ export class BackupCheck implements RunObserver {
   async finish(): Promise<void> {
     const { backups, random } = this;
     this.killAll();
-    await backups.once();
+    const expiredMs = (await backups.once({ keepMs: this.keepMs })).timeMs - this.keepMs;
     await this.target.sleep(RESUMABLE_MS);
     const inventory = await Inventory.open(backups.store, assert.fail);
     const check = new ObjectCheck(backups.store, new PackReader(backups.store));
@@ -79,7 +92,7 @@ export class BackupCheck implements RunObserver {
     const listed = this.moments
       .map((moment) => ({
         ...moment,
-        tables: moment.tables.filter(({ name }) => isListed(inventory, name, moment.timeMs)),
+        tables: moment.tables.filter(({ name }) => isListed(inventory, name, moment.timeMs, expiredMs)),
       }))
       .filter(({ tables }) => tables.length > 0);
     for (let left = RESTORES; left > 0 && listed.length > 0; left--)
@@ -88,7 +101,11 @@ export class BackupCheck implements RunObserver {
 
   private startProcess(): void {
     const { random, sim } = this;
-    const options = { intervalMs: pick(random, [0, 100, 500, 3000]), isFull: oneIn(random, 5) };
+    const options = {
+      intervalMs: pick(random, [0, 100, 500, 3000]),
+      isFull: oneIn(random, 5),
+      keepMs: this.keepMs,
+    };
     const { proc, done } = this.backups.start(options);
     this.target.log(`a backup starts: ${JSON.stringify(options)}`);
     this.running.add(proc);
@@ -144,14 +161,14 @@ export class BackupCheck implements RunObserver {
   }
 }
 
-/** A time since the first backup is either restorable or in a gap. */
-function isListed({ tables }: Inventory, name: string, timeMs: number): boolean {
+/** A time since the first backup is restorable, expired or in a gap. */
+function isListed({ tables }: Inventory, name: string, timeMs: number, expiredMs: number): boolean {
   const table = tables.find(({ settings }) => settings.name === name);
   const covers = ({ fromMs, toMs }: { fromMs: number; toMs: number }): boolean =>
     fromMs <= timeMs && timeMs <= toMs;
   if (table?.periods.some(covers)) return true;
   assert.ok(
-    table?.gaps.some(covers),
+    timeMs < expiredMs || table?.gaps.some(covers),
     `${timeMs} is not listed for ${name}: ${JSON.stringify([table?.periods, table?.gaps])}`,
   );
   return false;

@@ -129,12 +129,40 @@ test('after the clocks were set back, the last backup is the latest, and every b
   backupCase({ wallOffsetMsMax: 4_000_000 }, async (run) => {
     const names: string[] = [];
     for (const [at, offsetMs] of [3_600_000, 0, 0].entries()) {
-      for (const { clock } of run.sim.machines) clock.wallOffsetMs = offsetMs;
-      await run.target.sleep(3000);
+      await run.setClocks(offsetMs);
       await run.call(`default set a ${at}`);
       names.push((await run.once()).name);
       assert.deepEqual(await run.restored({}, 'default get a'), [`"${at}"`]);
     }
     for (const [at, backup] of names.entries())
       assert.deepEqual(await run.restored({ backup }, 'default get a'), [`"${at}"`]);
+  }));
+
+test('a table that was created before a backup of other tables keeps its history', () =>
+  backupCase({}, async (run) => {
+    await run.once();
+    await run.createTable('orders');
+    await run.call('orders set a 1');
+    await run.once({ tables: ['default'] });
+    const toMs = await run.moment();
+    await run.change(run.target.dropTable('orders'));
+    await run.once();
+    assert.deepEqual(await run.restored({ toMs }, 'orders get a'), ['"1"']);
+    await assert.rejects(run.once({ tables: ['orders'] }), /no table is left/);
+  }));
+
+test('a node that answers late does not move later writes to earlier times', () =>
+  backupCase({ slots: 6 }, async (run) => {
+    await run.fill(30);
+    await run.once();
+    const { leader } = (await run.target.slotsOf('default'))[0]!;
+    let requests = 0;
+    run.onConfirm = (node) => node === leader && requests++ === 0 && run.target.sleep(2000);
+    const { done } = run.start();
+    await run.until(() => requests > 0);
+    const toMs = await run.moment();
+    await run.call('default flushdb');
+    await done;
+    await run.once();
+    assert.deepEqual(await run.restored({ toMs }, 'default dbsize'), [':30']);
   }));
