@@ -29,6 +29,7 @@ const OPTIONS = {
 const LOCATION = 's3://kept/cluster';
 const MB = 1e6;
 const MEMORY_MB_MAX = 300;
+const FIRST_RATIO_MAX = 1.2;
 const STORED_RATIO_MAX = 2;
 const BATCH_BYTES = 500_000;
 const CLIENTS = 4;
@@ -162,8 +163,10 @@ class BackupBench {
       { value: reached / rate, isUpperBound: false },
       0.95,
     );
-    report.line(
-      `stored ${(this.storedBytes / MB).toFixed(0)} MB for ${(data.writtenBytes / MB).toFixed(0)} MB written`,
+    report.ratioAtMost(
+      'bytes in the first backup per byte written',
+      this.storedBytes / data.writtenBytes,
+      FIRST_RATIO_MAX,
     );
     await this.finished(this.admin('backup', LOCATION));
     const [stored, written] = [this.storedBytes, data.writtenBytes];

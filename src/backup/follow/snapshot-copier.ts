@@ -20,6 +20,7 @@ import type { BackupNode, Survey } from './cluster-source.js';
 import type { FollowLimits } from './limits.js';
 import type { LogPacker } from './log-packer.js';
 import { SnapshotCopy } from './snapshot-copy.js';
+import { shareSnapshotCost } from './table-events.js';
 
 const COPIES_MAX = 3;
 /** A group is given up when this many copies in a row have failed after storing data. */
@@ -165,7 +166,7 @@ export class SnapshotCopier {
     const [next] = await new StoredLog(new PackReader(this.journal.store), group).ranges(base.index);
     group.bases.push({ ...base, logOffset: next && parsePackName(next.entries[0]!.pack)!.number });
     group.logOffset = undefined;
-    group.snapshotCost = base.snapshot.bytes;
+    shareSnapshotCost(table, group, base.index, base.snapshot.bytes);
     group.logCost = Math.max(0, group.logCost - copy.logCost!);
     this.copied.add(group);
     this.collectedBytes += copy.storedBytes;

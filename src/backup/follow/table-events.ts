@@ -3,7 +3,7 @@ import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { type Interval, joinIntervals } from '../../slot/model/position.js';
 import { Cut, positionsOf } from '../catalog/cut.js';
 import { type Base, emptyGroup, type GroupHistory, groupsOf, type TableHistory } from '../catalog/history.js';
-import { baseAt, type Positions, traceLineage } from '../catalog/lineage.js';
+import { baseAt, changesBetween, type Positions, traceLineage } from '../catalog/lineage.js';
 
 export function ensureGroup(table: TableHistory, groupId: number): GroupHistory {
   table.groups[groupId] ??= emptyGroup(groupId);
@@ -52,6 +52,25 @@ export function trackRangeChange(table: TableHistory, group: GroupHistory, comma
     changes.push({ kind: 'merge', index, otherId: command.groupId, interval: command.interval });
     for (const cost of ['snapshotCost', 'logCost'] as const)
       group[cost] += table.groups[command.groupId]?.[cost] ?? 0;
+  }
+}
+
+/** Accounts for a new snapshot at `index`, which also serves the groups that split off while it was being copied. */
+export function shareSnapshotCost(
+  table: TableHistory,
+  group: GroupHistory,
+  index: number,
+  bytes: number,
+): void {
+  group.snapshotCost = bytes;
+  for (const { kind, otherId, index: at } of changesBetween(group, index, group.lastIndex)) {
+    const other = table.groups[otherId];
+    if (kind === 'merge') group.snapshotCost += other?.snapshotCost ?? 0;
+    else {
+      group.snapshotCost = Math.ceil(group.snapshotCost / 2);
+      if (other?.bases.at(-1)?.parentId !== undefined)
+        shareSnapshotCost(table, other, at, group.snapshotCost);
+    }
   }
 }
 

@@ -205,3 +205,18 @@ test('two continuous backups of different tables take turns', () =>
     await run.until(() => run.results.at(-1)!.tables.includes('orders'));
     assert.deepEqual(await run.restored({}, 'orders get a'), ['"1"']);
   }));
+
+test('slots that split off during a snapshot share it', () =>
+  backupCase({ slots: 1 }, async (run) => {
+    await run.fill(300);
+    await run.target.sleep(1000);
+    run.onRequest = (method, name) => method === 'put' && name.startsWith('packs/') && run.target.sleep(60);
+    const { done } = run.start({ limits: { ...SMALL_LIMITS, logPackBytes: 1e6, logBytesMin: 1000 } });
+    await run.until(() => run.names('packs/').length > 0);
+    for (const slot of [0, 1]) await run.change(run.target.split('default', slot, undefined));
+    await run.fill(20, 'new');
+    assert.equal(run.results.length, 0);
+    await done;
+    assert.deepEqual(run.names('packs/'), run.names('packs/0000000001-'));
+    assert.deepEqual(await run.restored({}, 'default dbsize'), [':320']);
+  }));
