@@ -44,7 +44,8 @@ export class TableDiscovery {
     catalog.sharedPassword = hashesOf(tables.find(({ sharesPassword }) => sharesPassword) ?? {});
     for (const info of userTables([...dropped, ...tables])) {
       const table = catalog.tables[this.keyOf(info)];
-      if (table !== undefined) table.settings = settingsOf(info);
+      if (table !== undefined)
+        Object.assign(table, { settings: settingsOf(info), isRestoring: info.restoreId !== undefined });
       else if (this.isSelected(info)) this.add(info, nowMs);
       else if (tables.includes(info)) catalog.omitted.push(info.name);
     }
@@ -54,6 +55,7 @@ export class TableDiscovery {
 
   private add(info: TableInfo, existedMs: number): void {
     const table = emptyTable(this.catalog.timelines.length, info, existedMs);
+    table.isRestoring = info.restoreId !== undefined;
     table.floorMs = this.catalog.timeMs;
     table.isContinuous = !this.catalog.preexisting.includes(info.tableId);
     this.catalog.tables[this.keyOf(info)] = table;

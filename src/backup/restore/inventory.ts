@@ -8,7 +8,7 @@ import type { BackupStore } from '../store.js';
 export interface ListedTable
   extends Pick<
     TableHistory,
-    'settings' | 'periods' | 'gaps' | 'existedMs' | 'endedMs' | 'isDropped' | 'timeline'
+    'settings' | 'periods' | 'gaps' | 'existedMs' | 'endedMs' | 'isDropped' | 'isRestoring' | 'timeline'
   > {
   /** The table's key in the catalog. */
   readonly key: string;

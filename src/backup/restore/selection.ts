@@ -141,11 +141,10 @@ function toMatches(
   names: readonly string[],
   existing: readonly ListedTable[],
 ): Matches {
-  // If a table was dropped and created again, the later one replaces it.
+  // If a table was dropped and created again, the later one replaces it, unless that is an unfinished restore.
+  const rank = ({ listed }: Match): number => (listed.isRestoring ? -1 : listed.settings.tableId);
   const byName = new Map(
-    all
-      .toSorted((a, b) => a.listed.settings.tableId - b.listed.settings.tableId)
-      .map((match) => [nameOf(match.listed), match]),
+    all.toSorted((a, b) => rank(a) - rank(b)).map((match) => [nameOf(match.listed), match]),
   );
   const wanted = names.length > 0 ? names : existing.map(nameOf);
   return { matches: [...byName.values()], lacking: wanted.filter((name) => !byName.has(name)) };

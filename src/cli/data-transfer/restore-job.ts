@@ -71,6 +71,8 @@ export class RestoreJob {
     const job: RestoreJob = new RestoreJob(opened, new PackReader(opened.store, () => job.showProgress()));
     job.plans = await planRestore(job.packs, selected);
     if (tables.length === 0) job.warnAboutOmissions();
+    for (const plan of job.plans)
+      job.warnAboutTable(plan, tables.length > 0 && (to ?? backup) === undefined ? inventory.tables : []);
     return job;
   }
 
@@ -105,6 +107,21 @@ export class RestoreJob {
     this.opened.progress.update(
       () => `restored ${this.slotsDone} of ${plural(slots, 'slot')}, read ${formatMib(this.packs.bytes)}`,
     );
+  }
+
+  /** `alternatives` are the tables that the operator may have meant instead. */
+  private warnAboutTable({ table, info }: TablePlan, alternatives: Inventory['tables']): void {
+    const { note } = this.opened;
+    const name = `table ${JSON.stringify(info.name)}`;
+    if (table.isRestoring)
+      note(`${name} was itself being restored, so it is incomplete and closed to clients`);
+    const dropped = alternatives.findLast(
+      ({ settings, isDropped }) =>
+        isDropped && settings.name === info.name && settings.tableId < info.tableId,
+    );
+    const lastMs = dropped?.periods.at(-1)?.toMs;
+    if (lastMs !== undefined)
+      note(`an earlier ${name} was dropped: to select that one, add --to ${isoTime(lastMs)}`);
   }
 
   private warnAboutOmissions(): void {

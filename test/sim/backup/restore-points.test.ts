@@ -166,3 +166,16 @@ test('a node that answers late does not move later writes to earlier times', () 
     await run.once();
     assert.deepEqual(await run.restored({ toMs }, 'default dbsize'), [':30']);
   }));
+
+test('an unfinished restore does not hide the dropped table that it came from', () =>
+  backupCase({}, async (run) => {
+    const { placement } = run.sim;
+    await run.createTable('orders');
+    await run.call('orders set a 1');
+    await run.once();
+    const original = placement.topology!.tables.at(-1)!;
+    await run.change(run.target.dropTable('orders'));
+    await run.change(placement.pm!.manager.tableRestores.begin({ ...original, restoreId: 1 }, undefined));
+    await run.once();
+    assert.deepEqual(await run.restored({ tables: ['orders'] }, 'orders get a'), ['"1"']);
+  }));
