@@ -358,6 +358,10 @@ export class Slot<R>
     this.stored = { stateId, meta };
   }
 
+  get awaitsCheckpoint(): boolean {
+    return this.durableIndex < this.unreadable.skippedIndex;
+  }
+
   thaw(): void {
     this.freezer.thaw();
     this.loader.trim();
@@ -573,6 +577,10 @@ export class Slot<R>
   onEntryApplied(entry: BinlogEntry, execution: EntryExecution<R> | undefined): void {
     if (execution !== undefined) this.serving.clockCorrection.onEntryApplied(execution.entry);
     if (execution !== undefined && this.isLeader) countRemovals(this.shared.stats, execution);
+    if (execution?.hasSkippedCommand) {
+      this.unreadable.skippedIndex = entry.index;
+      void this.disks.checkpointer.runRound();
+    }
     const first = execution?.entry.bodies[0];
     if (first?.kind === 'step' && first.command.kind === 'digest')
       this.report({ kind: 'digestDue', command: first.command });

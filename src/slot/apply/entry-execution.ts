@@ -82,6 +82,7 @@ export class EntryExecution<R> {
   /** Number of expired hash fields that were removed. */
   expiredFields = 0;
   evictedKeys = 0;
+  hasSkippedCommand = false;
   /**
    * The execution first loads the entry's keys (`'keys'`), then removes expired keys (`'due'`), and then
    * applies the request bodies (`'groups'`).
@@ -183,6 +184,7 @@ export class EntryExecution<R> {
       stateMachine.keys(argv).length === 1 && stateMachine.undeclaredKeys?.(argv) === undefined;
     if (!hasOneKey || stateMachine.corruptReply === undefined) return false;
     pipelinedReplies[this.commandIndex++] = stateMachine.corruptReply;
+    this.hasSkippedCommand = true;
     return true;
   }
 

@@ -68,6 +68,8 @@ export interface CheckpointTarget {
   readonly state: PageGcTarget & { readonly dirtyBytes: number; readonly unfrozenBytes: number };
   /** True while the state has uncommitted changes, which cannot be checkpointed yet. */
   readonly hasUncommitted: boolean;
+  /** True if the slot must stall until its state is in the engine, however little of it is dirty. */
+  readonly awaitsCheckpoint?: boolean;
   freeze(): { readonly frozen: FrozenState; readonly meta: StateMeta } | undefined;
   /** Called once the frozen state is in the engine. */
   onCheckpointed(meta: StateMeta, stateId: number): void;
@@ -456,7 +458,8 @@ export class Checkpointer {
   }
 
   /** Returns the slot's unfrozen data as a fraction of the amount at which it stalls. */
-  private fillOf({ state }: CheckpointTarget): number {
+  private fillOf({ state, awaitsCheckpoint }: CheckpointTarget): number {
+    if (awaitsCheckpoint) return 1;
     const { unfrozenBytes, pages } = state;
     const { checkpointBytesMax, slotDirtyBytesMax } = this.settings;
     return Math.max(

@@ -27,6 +27,11 @@ interface ReadingSlot {
 }
 
 export class UnreadableData {
+  /**
+   * The last entry in which a write was skipped. The log does not record that, so no further entry is applied until
+   * a checkpoint keeps this one from being replayed.
+   */
+  skippedIndex = 0;
   private readonly names = new Set<string>();
 
   constructor(private readonly slot: ReadingSlot) {}

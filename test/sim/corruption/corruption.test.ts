@@ -91,3 +91,13 @@ test('a flipped bit in a log entry that a checkpoint covers costs a single node 
       assert.deepEqual(await call('GET first'), ['current']);
     }
   }));
+
+test('a skipped write is not replayed after a crash', () =>
+  inCluster(SINGLE, async (sim, run, call) => {
+    const machine = sim.machines[0]!;
+    await run.corruptValue(machine, sim.groupIds()[0]!, 'flip', 'first');
+    assert.match((await call('APPEND first x'))[0]!, /^-UNCERTAIN the stored value is corrupt/);
+    assert.deepEqual(await call('SET first new'), ['OK']);
+    await run.restart(machine);
+    assert.deepEqual(await call('GET first', 'GET second'), ['new', VALUE]);
+  }));
