@@ -44,7 +44,11 @@ export interface ApplierDeps<R> extends LoopControl {
      */
     readonly checkpointer: { readonly isUncommittedFull: boolean };
   };
-  readonly unreadable: { readonly maySkipWrites: boolean; onReadFailed(error: unknown): void };
+  readonly unreadable: {
+    readonly maySkipWrites: boolean;
+    readonly names: ReadonlySet<string>;
+    onReadFailed(error: unknown): void;
+  };
   readonly serving: ApplyListener<R>;
   /** Returns true if no new entry may be started. */
   mustWaitToApply(): boolean;
@@ -279,10 +283,11 @@ export class Applier<R> {
     const needs = execution.resume(this.loader);
     if (needs === undefined) return true;
     this.deps.serving.onPartialApply();
+    const { unreadable } = this.deps;
     const corruption = execution.corruptionOf(needs);
     if (
       needs.length === 0 ||
-      (corruption && this.deps.unreadable.maySkipWrites && execution.trySkipCommand())
+      (corruption && unreadable.maySkipWrites && execution.trySkip(needs, unreadable.names))
     ) {
       this.deps.wakeLast();
       return false;
@@ -296,7 +301,7 @@ export class Applier<R> {
       // The entry may get by without the data, for example if only a read needed it.
       if (failure) {
         execution.onLoadFailed(needs, failure);
-        this.deps.unreadable.onReadFailed(failure);
+        unreadable.onReadFailed(failure);
       }
       this.loading = false;
       this.deps.wake();

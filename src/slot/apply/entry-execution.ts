@@ -120,6 +120,7 @@ export class EntryExecution<R> {
   private argumentsSinceClockCheck = 0;
   /** The loads that have met corruption, by `signatureOfNeeds`. */
   private failedLoads: Map<string, Error> | undefined;
+  private skippedExpiries: ReadonlySet<string> | undefined;
 
   constructor(
     private readonly state: SlotState,
@@ -169,12 +170,29 @@ export class EntryExecution<R> {
     return this.failedLoads?.get(signatureOfNeeds(needs));
   }
 
+  /** Skips the work that has just faulted on corrupt data. Returns false if that is unsafe. */
+  trySkip(needs: readonly PageNeed[], unreadableNames: ReadonlySet<string>): boolean {
+    return this.phase === 'due' ? this.trySkipExpiry(needs, unreadableNames) : this.trySkipCommand();
+  }
+
+  /** An expired key is invisible even if it is not removed. Its expiry row stays, so a restart tries again. */
+  private trySkipExpiry(needs: readonly PageNeed[], unreadableNames: ReadonlySet<string>): boolean {
+    if (this.due !== undefined) {
+      this.removed++;
+      return true;
+    }
+    const names = needs
+      .flatMap((need) => (need.kind === 'record' ? toKeyName(need.key) : []))
+      .filter((name) => unreadableNames.has(name));
+    this.skippedExpiries = new Set(names);
+    return names.length > 0;
+  }
+
   /**
-   * Skips the command that has just faulted on corrupt data. Returns false if that is unsafe. Its client must still be
-   * waiting, so that no acknowledged write is dropped. It must also concern only one key, so that a replay of the
-   * log on intact data differs in no other key.
+   * The command's client must still be waiting, so that no acknowledged write is dropped. It must also concern only
+   * one key, so that a replay of the log on intact data differs in no other key.
    */
-  trySkipCommand(): boolean {
+  private trySkipCommand(): boolean {
     const { stateMachine, pipelinedReplies } = this;
     const body = this.entry.bodies[this.bodyIndex];
     if (this.hooks === undefined || body?.kind !== 'pipelined' || pipelinedReplies === undefined)
@@ -282,7 +300,9 @@ export class EntryExecution<R> {
     if (!this.state.usesExpiry || expiry.nextMs > timeMs || ownership.mergeTarget !== undefined || movesKeys)
       return [];
     this.fieldsLeft = this.expiryLimit;
-    const { due, unknown, needsLoad } = expiry.takeDue(timeMs, this.fieldsLeft, classifyExpiry);
+    const { due, unknown, needsLoad } = expiry.takeDue(timeMs, this.fieldsLeft, (entry) =>
+      this.skippedExpiries?.has(entry.name) ? 'stale' : classifyExpiry(entry),
+    );
     const needs = unknown.map(expiringRecord);
     if (needsLoad) needs.push({ kind: 'expiries' });
     if (needs.length > 0) throw new PageFault(needs);

@@ -32,7 +32,8 @@ export class UnreadableData {
    * a checkpoint keeps this one from being replayed.
    */
   skippedIndex = 0;
-  private readonly names = new Set<string>();
+  /** The keys whose records are known to be unreadable. */
+  readonly names = new Set<string>();
 
   constructor(private readonly slot: ReadingSlot) {}
 

@@ -10,6 +10,8 @@ import { CorruptionRun, corruptionScenario, runCorruptionSeed, withCorruptibleCl
 type Call = (...commands: readonly string[]) => Promise<string[]>;
 
 const VALUE = 'v'.repeat(2000);
+const HASH = `title hello body ${'w'.repeat(300)}`;
+const CREATE_INDEX = 'FT.CREATE titles PREFIX 1 doc SCHEMA title TEXT';
 const SINGLE = { machines: 1, replicas: 1 };
 const CORRUPT = /^-ERR the stored value is corrupt/;
 
@@ -101,3 +103,20 @@ test('a skipped write is not replayed after a crash', () =>
     await run.restart(machine);
     assert.deepEqual(await call('GET first', 'GET second'), ['new', VALUE]);
   }));
+
+for (const [kind, commands, row] of [
+  ['a hash', [`HSET document ${HASH}`], 'document'],
+  ['a large indexed hash', [CREATE_INDEX, `HSET document title ${VALUE.repeat(4)} body ${VALUE}`], ''],
+] as const)
+  test(`${kind} whose only copy is corrupt expires without stopping its slot`, () =>
+    inCluster(SINGLE, async (sim, run, call) => {
+      const machine = sim.machines[0]!;
+      for (const command of ['FLUSHALL', ...commands, 'EXPIRE document 5', 'SET a 1 EX 5', 'SET b 1'])
+        await call(command);
+      for (let flips = 0; flips < 5; flips++) await run.corruptValue(machine, sim.groupIds()[0]!, 'EIO', row);
+      for (let restarts = 0; restarts < 2; restarts++) {
+        await run.restart(machine);
+        await sim.scheduler.runUntil(sim.scheduler.nowUs + 6_000_000);
+        assert.deepEqual(await call('SET b 2', 'GET a', 'DBSIZE'), ['OK', '', '2']);
+      }
+    }));
