@@ -68,15 +68,20 @@ export class UnreadableData {
     this.names.clear();
   }
 
-  /** Returns true if the write would need the value of an unreadable key. */
+  /**
+   * Returns true if the write may need the value of an unreadable key. Even a blind write needs it unless the key is a
+   * short string, so it is let through only in the form that can be skipped.
+   */
   blocksWrite(body: RequestBody): boolean {
     if (this.names.size === 0 || !this.isOnlyCopy) return false;
     const { stateMachine } = this.slot;
     if (body.kind === 'step')
       return body.command.kind === 'lock' && keysOfBody(body, stateMachine).some(this.isUnreadable);
-    return body.commands.some(
-      (argv) => !stateMachine.isBlindWrite?.(argv) && stateMachine.keys(argv).some(this.isUnreadable),
-    );
+    return body.commands.some((argv) => {
+      const keys = stateMachine.keys(argv);
+      const mayRepair = body.kind === 'pipelined' && keys.length === 1 && stateMachine.isBlindWrite?.(argv);
+      return !mayRepair && keys.some(this.isUnreadable);
+    });
   }
 
   private readonly isUnreadable = (key: Buffer): boolean => {

@@ -120,3 +120,13 @@ for (const [kind, commands, row] of [
         assert.deepEqual(await call('SET b 2', 'GET a', 'DBSIZE'), ['OK', '', '2']);
       }
     }));
+
+test('deleting a corrupt hash together with other keys is rejected, and its slot keeps serving', () =>
+  inCluster(SINGLE, async (sim, run, call) => {
+    await call(`HSET document ${HASH}`);
+    await run.corruptValue(sim.machines[0]!, sim.groupIds()[0]!, 'flip', 'document');
+    await run.restart(sim.machines[0]!);
+    for (const commands of [['HLEN document'], ['DEL document second'], ['MULTI', 'DEL document', 'EXEC']])
+      assert.match((await call(...commands)).at(-1)!, CORRUPT, commands.join());
+    assert.deepEqual(await call('GET second'), [VALUE]);
+  }));
