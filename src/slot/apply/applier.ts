@@ -48,6 +48,7 @@ export interface ApplierDeps<R> extends LoopControl {
     readonly maySkipWrites: boolean;
     readonly names: ReadonlySet<string>;
     onReadFailed(error: unknown): void;
+    onApplyFailed(corruption: Error, retry: () => void): void;
   };
   readonly serving: ApplyListener<R>;
   /** Returns true if no new entry may be started. */
@@ -282,7 +283,7 @@ export class Applier<R> {
       return this.failOnUnknownFeatureLevel(entry.index, execution.entry.featureLevel);
     const needs = execution.resume(this.loader);
     if (needs === undefined) return true;
-    this.deps.serving.onPartialApply();
+    if (!execution.isRetrying) this.deps.serving.onPartialApply();
     const { unreadable } = this.deps;
     const corruption = execution.corruptionOf(needs);
     if (
@@ -294,7 +295,8 @@ export class Applier<R> {
     }
     this.loading = true;
     if (corruption) {
-      this.deps.fatal(corruption);
+      execution.forgetFailedLoads();
+      unreadable.onApplyFailed(corruption, this.onLoaded);
       return false;
     }
     void this.loader.load(needs, execution.progress, execution).then((failure) => {
@@ -303,11 +305,15 @@ export class Applier<R> {
         execution.onLoadFailed(needs, failure);
         unreadable.onReadFailed(failure);
       }
-      this.loading = false;
-      this.deps.wake();
+      this.onLoaded();
     });
     return false;
   }
+
+  private readonly onLoaded = (): void => {
+    this.loading = false;
+    this.deps.wake();
+  };
 
   /**
    * Stops applying entries, because the entry's feature level (the version of the command behavior that it

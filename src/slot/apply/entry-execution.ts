@@ -83,6 +83,8 @@ export class EntryExecution<R> {
   expiredFields = 0;
   evictedKeys = 0;
   hasSkippedCommand = false;
+  /** True once failed loads are being repeated. That is no progress, so it must not postpone timeouts. */
+  isRetrying = false;
   /**
    * The execution first loads the entry's keys (`'keys'`), then removes expired keys (`'due'`), and then
    * applies the request bodies (`'groups'`).
@@ -163,6 +165,11 @@ export class EntryExecution<R> {
   onLoadFailed(needs: readonly PageNeed[], corruption: Error): void {
     this.failedLoads ??= new Map();
     this.failedLoads.set(signatureOfNeeds(needs), corruption);
+  }
+
+  forgetFailedLoads(): void {
+    this.isRetrying = true;
+    this.failedLoads = undefined;
   }
 
   /** Returns the corruption that has already kept this data from being loaded, if any. */

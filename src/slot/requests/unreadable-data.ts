@@ -7,6 +7,7 @@
 import { CORRUPT_REJECTION_LEVEL } from '../../cluster/features.js';
 import { membersOf } from '../../raft/membership.js';
 import type { Raft } from '../../raft/raft.js';
+import type { Env } from '../../runtime/env.js';
 import { isCorruption } from '../../storage/corruption.js';
 import { toKeyName } from '../model/key-encoding.js';
 import { keysOfBody, type RequestBody } from '../model/request-body.js';
@@ -15,9 +16,11 @@ import type { SlotState } from '../state/slot-state.js';
 import type { RejectionReason } from './request.js';
 
 const KEYS_MAX = 100_000;
+const APPLY_RETRY_MS = 1000;
 
 /** The members of `Slot` that are used here. */
 interface ReadingSlot {
+  readonly env: Pick<Env, 'after'>;
   readonly raft: Raft;
   readonly state: SlotState;
   readonly stateMachine: Pick<StateMachine<unknown>, 'keys' | 'isBlindWrite'>;
@@ -59,6 +62,17 @@ export class UnreadableData {
     if (isCorruption(error)) this.slot.report({ kind: 'unreadable', error });
     else this.slot.fatal(error);
   };
+
+  /**
+   * Gives up a replica that cannot apply an entry, unless its group needs its vote in order to replace it. Raft limits
+   * the entries that it accepts in the meantime.
+   */
+  onApplyFailed(corruption: Error, retry: () => void): void {
+    const { slot } = this;
+    const { voters, votersOutgoing } = slot.raft.status.configuration;
+    if (voters.length === 2 || votersOutgoing.length === 2) slot.env.after(APPLY_RETRY_MS, retry);
+    else slot.fatal(corruption);
+  }
 
   addKey(key: Buffer): void {
     if (this.names.size < KEYS_MAX) this.names.add(toKeyName(key));

@@ -130,3 +130,14 @@ test('deleting a corrupt hash together with other keys is rejected, and its slot
       assert.match((await call(...commands)).at(-1)!, CORRUPT, commands.join());
     assert.deepEqual(await call('GET second'), [VALUE]);
   }));
+
+for (const role of ['leader', 'follower'])
+  test(`a slot with 2 replicas keeps its quorum when its ${role} cannot apply a write`, () =>
+    inCluster({ machines: 2, replicas: 2 }, async (sim, run, call) => {
+      const groupId = sim.groupIds()[0]!;
+      const victim = sim.machines.find(({ node }) => node!.replicas.get(groupId)!.raft.kind === role)!;
+      await run.corruptValue(victim, groupId, 'flip', 'first');
+      await call('APPEND first x');
+      await run.assertRepaired();
+      assert.deepEqual(await call('GET first'), [`${VALUE}x`]);
+    }));
