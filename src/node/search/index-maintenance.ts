@@ -2,6 +2,7 @@
 import { type Env, pause } from '../../runtime/env.js';
 import { type MaintainedSlot, maintain, needsMaintenance } from '../../search/index/maintenance.js';
 import { fromReply } from '../../search/messages.js';
+import { fromKeyName } from '../../slot/model/key-encoding.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import { INDEX_RECORD, StateReplaced } from '../../slot/model/secondary-index.js';
 import { SlotPostingReader } from '../../slot/state/index/index-reader.js';
@@ -75,6 +76,9 @@ export class IndexMaintenance {
           result = batch;
         });
         return result;
+      },
+      requireReadable: async (names) => {
+        if (slot.unreadable.isOnlyCopy) await state.load(names.map(fromKeyName));
       },
       propose: (message) =>
         new Promise((resolve) => {

@@ -21,6 +21,8 @@ export interface MaintainedSlot {
   record(): Buffer | undefined;
   /** Lists about `count` keys. Resolves to undefined if it must be called again. */
   listKeys(from: ScanPosition | undefined, count: number): Promise<SweptBatch | undefined>;
+  /** Rejects if the slot could not survive a step that reads these keys. */
+  requireReadable(names: readonly string[]): Promise<void>;
   /** Logs a step, and resolves to true if it was applied. */
   propose(message: Buffer): Promise<boolean>;
 }
@@ -39,7 +41,8 @@ export async function maintain(slot: MaintainedSlot): Promise<void> {
   }
 }
 
-function propose(slot: MaintainedSlot, step: IndexWrite): Promise<boolean> {
+async function propose(slot: MaintainedSlot, step: IndexWrite): Promise<boolean> {
+  if (step.kind === 'backfill') await slot.requireReadable(step.keys);
   return slot.propose(encodeMessage(step));
 }
 

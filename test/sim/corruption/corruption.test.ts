@@ -141,3 +141,13 @@ for (const role of ['leader', 'follower'])
       await run.assertRepaired();
       assert.deepEqual(await call('GET first'), [`${VALUE}x`]);
     }));
+
+test('the backfill of an index waits at a corrupt document, and its slot keeps serving', () =>
+  inCluster(SINGLE, async (sim, run, call) => {
+    await call(`HSET document ${HASH}`);
+    await run.corruptValue(sim.machines[0]!, sim.groupIds()[0]!, 'flip', 'document');
+    await run.restart(sim.machines[0]!);
+    assert.deepEqual(await call(CREATE_INDEX), ['OK']);
+    await sim.scheduler.runUntil(sim.scheduler.nowUs + 2_000_000);
+    assert.deepEqual(await call('GET second', 'FT.DROPINDEX titles'), [VALUE, 'OK']);
+  }));
