@@ -82,7 +82,10 @@ async function createWorkingCopy(
 ): Promise<string[]> {
   await mkdir(copy);
   const names = await listFileNames(path);
-  for (const name of filterTableFiles(names)) await symlink(resolve(path, name), join(copy, name));
+  // LevelDB reuses the number of a table that is not listed, and would write through its link.
+  const isListed = (name: string): boolean => manifest?.tables.has(Number.parseInt(name, 10)) ?? true;
+  for (const name of filterTableFiles(names).filter(isListed))
+    await symlink(resolve(path, name), join(copy, name));
   if (manifest !== undefined) {
     await rewriteManifest({ ...manifest, file: join(copy, basename(manifest.file)) });
     await writeFile(join(copy, 'CURRENT'), `${basename(manifest.file)}\n`);
