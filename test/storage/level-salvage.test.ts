@@ -35,3 +35,13 @@ test('tables that the MANIFEST does not list are not overwritten', async (t) => 
   for (const [name, bytes] of before)
     assert.ok(readFileSync(join(path, name)).equals(bytes), `${name} was changed`);
 });
+
+test('the tables of a compaction whose record is corrupt are used', async (t) => {
+  const path = temporaryDirectory(t);
+  await createDatabase(path, 20);
+  const { tree, newer } = await openLevelRemains(path, temporaryDirectory(t), () => {});
+  const values = await tree.getMany([...KEYS, 'logged'].map((key) => Buffer.from(key)));
+  await newer?.close();
+  await tree.close();
+  for (const value of values) assert.equal(value?.toString().trim(), 'new');
+});

@@ -50,6 +50,11 @@ export class LevelLogScanner {
   /** The offset of an invalid fragment, if no record has started after it. */
   private invalidOffset: number | undefined;
 
+  /** True if the bytes so far end with an invalid or incomplete record. */
+  get isTorn(): boolean {
+    return this.invalidOffset !== undefined || this.fragments !== undefined;
+  }
+
   /** Returns the records that end in this chunk. */
   add(chunk: Buffer): Buffer[] {
     const records: Buffer[] = [];

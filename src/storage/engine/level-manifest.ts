@@ -28,6 +28,8 @@ export interface TableInfo {
 export interface Manifest {
   readonly file: string;
   readonly fileBytes: number;
+  /** True if the last record was ignored, because it is invalid or incomplete. */
+  readonly isTorn?: boolean;
   /** The oldest write-ahead log whose contents are not in tables yet; 0 if no log was started. */
   logNumber: number;
   previousLogNumber: number;
@@ -88,7 +90,7 @@ export async function readManifest(path: string): Promise<Manifest> {
       records += edits.length;
     }
     if (records === 0) throw new CorruptionError(`${file} contains no records`);
-    return manifest;
+    return { ...manifest, isTorn: scanner.isTorn };
   } catch (error) {
     throw toReadError(file, error);
   } finally {

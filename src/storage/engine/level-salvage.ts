@@ -10,7 +10,13 @@ import { catchCorruption } from '../corruption.js';
 import type { Engine, EngineRange } from './engine.js';
 import { filterTableFiles, listFileNames, parseLogNumber } from './level-check.js';
 import { openLevelEngine } from './level-engine.js';
-import { type CorruptTable, exciseBadBlocks, findCorruptTables, readRemains } from './level-excision.js';
+import {
+  type CorruptTable,
+  exciseBadBlocks,
+  findCorruptTables,
+  readRemains,
+  tableFileName,
+} from './level-excision.js';
 import { scanLevelLog } from './level-format.js';
 import { isLevelLocked } from './level-lock.js';
 import { type Manifest, readManifest, rewriteManifest } from './level-manifest.js';
@@ -69,7 +75,11 @@ export async function openLevelRemains(
 async function readUsableManifest(path: string): Promise<Manifest | Error> {
   const manifest = await readManifest(path).catch(catchCorruption);
   if (manifest instanceof Error) return manifest;
-  const logs = (await listFileNames(path)).flatMap((name) => parseLogNumber(name) ?? []);
+  const names = new Set(await listFileNames(path));
+  // A compaction deletes its inputs only after its record is durable, so a crash cannot have torn that record.
+  if (manifest.isTorn && [...manifest.tables.keys()].some((number) => !names.has(tableFileName(number))))
+    return new Error(`the last record of ${manifest.file} is corrupt`);
+  const logs = [...names].flatMap((name) => parseLogNumber(name) ?? []);
   const isOutdated = manifest.nextFileNumber === 0 || (logs.length > 0 && !logs.includes(manifest.logNumber));
   return isOutdated ? new Error(`${manifest.file} is incomplete`) : manifest;
 }
