@@ -420,6 +420,7 @@ function withGauges(
 ): Pick<SlotStorage<unknown>, 'checkpointer' | 'pressure'> {
   return {
     checkpointer: {
+      runRound: async () => {},
       writePressure: () => gauges.writePressure(),
       shouldStallWrites: () => gauges.applyHeld,
       get isUncommittedFull() {
