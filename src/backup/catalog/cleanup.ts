@@ -77,7 +77,9 @@ export function expireBefore(
     timeMs >= beforeMs && (timeMs <= catalog.timeMs || number > lastExpired);
   // The last point of a dropped table does not belong to a backup.
   const lastPoints = Object.values(catalog.tables).flatMap((table) =>
-    table.periods.slice(-1).filter(({ toMs }) => toMs >= beforeMs || current.includes(table)),
+    table.periods
+      .slice(-1)
+      .filter(({ toMs }) => (table.endedMs ?? toMs) >= beforeMs || current.includes(table)),
   );
   const needed = minOf(
     lastPoints.map(({ lastRecord }) => lastRecord),

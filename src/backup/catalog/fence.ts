@@ -17,8 +17,11 @@ const REFRESH_MS = 20_000;
 const SILENCE_MS_MAX = 3 * REFRESH_MS;
 const POLL_MS = 1000;
 
-/** A marker contains one of these words and the time at which it was written. */
-export type Activity = 'once' | 'continuous' | 'done';
+/**
+ * A marker contains one of these words and the time at which it was written. A writer is `busy` with work that will
+ * end, whereas it may be `following` the logs for ever.
+ */
+type Activity = 'busy' | 'following' | 'done';
 
 export class Displaced extends Error {
   override readonly name = 'Displaced';
@@ -30,22 +33,22 @@ export class Displaced extends Error {
 
 export class Fence {
   private refreshedMs = 0;
+  private activity: Activity = 'busy';
 
   private constructor(
     private readonly store: BackupStore,
     private readonly env: Env,
     readonly writer: string,
-    private readonly activity: Activity,
   ) {}
 
-  static async acquire(store: BackupStore, env: Env, activity: Activity): Promise<Fence> {
+  static async acquire(store: BackupStore, env: Env): Promise<Fence> {
     const writers = await listWriters(store);
     // A copy of the location may have newer records than markers.
     const newest = [writers.at(-1) ?? '0', (await listRecords(store)).at(-1)?.writer ?? '0'].sort()[1]!;
     const words = [Number.parseInt(newest.slice(0, WORD_DIGITS), 16) + 1, env.random.u32()];
     const writer = words.map((word) => word.toString(16).padStart(WORD_DIGITS, '0')).join('');
-    const fence = new Fence(store, env, writer, activity);
-    await fence.mark(activity);
+    const fence = new Fence(store, env, writer);
+    await fence.mark('busy');
     for (const older of writers) await store.remove(WRITERS_PREFIX + older);
     return fence;
   }
@@ -55,10 +58,10 @@ export class Fence {
     if ((await listWriters(this.store)).at(-1) !== this.writer) throw new Displaced();
   }
 
-  async refreshIfDue(): Promise<void> {
-    if (this.env.monotonicMs() < this.refreshedMs + REFRESH_MS) return;
+  async refreshIfDue(activity = this.activity): Promise<void> {
+    if (activity === this.activity && this.env.monotonicMs() < this.refreshedMs + REFRESH_MS) return;
     await this.check();
-    await this.mark(this.activity);
+    await this.mark(activity);
   }
 
   release(): Promise<void> {
@@ -66,6 +69,7 @@ export class Fence {
   }
 
   private mark(activity: Activity): Promise<void> {
+    this.activity = activity;
     this.refreshedMs = this.env.monotonicMs();
     return this.store.put(WRITERS_PREFIX + this.writer, Buffer.from(`${activity} ${this.env.wallMs()}\n`));
   }
@@ -75,16 +79,15 @@ export class Fence {
  * Waits until the newest writer has finished or died. A single backup does not wait for a continuous one, and two
  * continuous ones take turns, because they may have different tables.
  */
-export async function awaitTurn(store: BackupStore, env: Env, activity: Activity): Promise<void> {
+export async function awaitTurn(store: BackupStore, env: Env, isContinuous: boolean): Promise<void> {
   let seen = { marker: '', atMs: env.monotonicMs() };
   while (env.monotonicMs() < seen.atMs + SILENCE_MS_MAX) {
     await pause(env, POLL_MS);
     const writer = (await listWriters(store)).at(-1);
     if (writer === undefined) return;
     const marker = String(await store.get(WRITERS_PREFIX + writer));
-    if (marker.startsWith('done') || (activity === 'once' && marker.startsWith('continuous'))) return;
-    if (marker !== seen.marker && !marker.startsWith('continuous'))
-      seen = { marker, atMs: env.monotonicMs() };
+    if (marker.startsWith('done') || (!isContinuous && marker.startsWith('following'))) return;
+    if (marker !== seen.marker && !marker.startsWith('following')) seen = { marker, atMs: env.monotonicMs() };
   }
 }
 

@@ -60,6 +60,8 @@ export interface TableHistory {
   /** When the table was dropped, or its timeline ended. */
   endedMs?: number;
   isDropped?: boolean;
+  /** The retention period that a backup of this table last specified. */
+  keepMs?: number | undefined;
   /** True while `talus restore --table` has loaded only a part of the table. */
   isRestoring?: boolean;
   /** The time of the latest salvage that the stored snapshots reflect. */

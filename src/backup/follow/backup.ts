@@ -57,7 +57,7 @@ export async function runBackups(request: BackupRequest): Promise<void> {
       if (error instanceof Displaced) {
         if (hasSucceeded && intervalMs === 0) return;
         note(`${message}; waiting for it to finish`);
-        await awaitTurn(store, env, intervalMs > 0 ? 'continuous' : 'once');
+        await awaitTurn(store, env, intervalMs > 0);
         continue;
       }
       failingSinceMs ??= env.monotonicMs();

@@ -10,7 +10,7 @@ import {
 import { userTables } from '../../cluster/manager-table.js';
 import type { Topology } from '../../cluster/topology.js';
 import type { Env } from '../../runtime/env.js';
-import { minOf } from '../../util/lists.js';
+import { maxOf, minOf } from '../../util/lists.js';
 import { type Cleanup, continuePastUnreadable, expireBefore, removeUncommitted } from '../catalog/cleanup.js';
 import { Fence } from '../catalog/fence.js';
 import { listManifests, pruneManifests, readManifest } from '../catalog/format-1.js';
@@ -36,7 +36,7 @@ import {
 import { SnapshotCopier, type SnapshotJob } from './snapshot-copier.js';
 import { SnapshotPolicy } from './snapshot-policy.js';
 import { TableDiscovery } from './table-discovery.js';
-import { addRestorePoint, endTable, ensureGroup, openGap, trimHistory } from './table-events.js';
+import { addRestorePoint, endTable, ensureGroup, isFollowed, openGap, trimHistory } from './table-events.js';
 
 export interface SessionOptions {
   readonly store: BackupStore;
@@ -98,7 +98,7 @@ export class BackupSession {
     const reader = new CatalogReader(store);
     // A request that is refused must not displace a running backup.
     await checkRequest(options, topology, await source.describe(), reader);
-    const fence = await Fence.acquire(store, env, options.intervalMs > 0 ? 'continuous' : 'once');
+    const fence = await Fence.acquire(store, env);
     const records = await listRecords(store);
     const { tables: _, ...cluster } = topology;
     const intact = [...records];
@@ -125,17 +125,22 @@ export class BackupSession {
   /** Starts to replace all snapshots, or continues an interrupted attempt to do so. */
   requestFull(): void {
     this.journal.needsCheckpoint = true;
-    for (const table of this.discovery.tables) table.fullFrom ??= this.journal.catalog.nextSnapshot;
+    for (const table of this.discovery.tables.filter(({ fullFrom }) => fullFrom === undefined)) {
+      table.fullFrom = this.journal.catalog.nextSnapshot;
+      // The new snapshots must not need the entries that earlier backups have stored.
+      for (const group of groupsOf(table).filter(isFollowed)) group.followedFrom = group.lastIndex;
+    }
   }
 
   /** Reads the new entries, commits the finished snapshots, and starts those that are needed. */
   async follow(): Promise<void> {
-    await this.journal.fence.refreshIfDue();
     const survey = await this.source.survey();
     const caughtUp = await this.catchUp(survey);
     await this.copier.resume(this.discovery.tables, survey);
     await this.copier.commitProgress();
     this.scheduleSnapshots(survey, caughtUp);
+    const mayYield = this.options.intervalMs > 0 && this.backlog.required === 0;
+    await this.journal.fence.refreshIfDue(mayYield ? 'following' : 'busy');
     await this.reportNewGaps();
   }
 
@@ -173,6 +178,7 @@ export class BackupSession {
     catalog.security = strictestSecurity(await this.source.describe().catch(() => [])) ?? catalog.security;
     await this.copier.forgetAbandoned();
     catalog.timeMs = timeMs;
+    for (const { table } of points) table.keepMs = this.options.keepMs ?? table.keepMs;
     for (const { table, positions } of points)
       addRestorePoint(table, positions, timeMs, this.journal.nextNumber);
     await this.packer.commit(timeMs);
@@ -186,8 +192,16 @@ export class BackupSession {
   async *prune(): Cleanup {
     const { env, keepMs, store, note } = this.options;
     if (keepMs === undefined) return;
+    // Records are shared, so the table with the longest retention decides.
+    const others = Object.values(this.journal.catalog.tables).filter(
+      ({ settings }) => !this.discovery.isSelected(settings),
+    );
+    const longestMs = maxOf(
+      others.flatMap((table) => table.keepMs ?? []),
+      keepMs,
+    );
     // One wrong clock, here or in the cluster, must not expire everything.
-    const beforeMs = Math.min(env.wallMs(), this.journal.catalog.timeMs) - keepMs;
+    const beforeMs = Math.min(env.wallMs(), this.journal.catalog.timeMs) - longestMs;
     const cleanup = expireBefore(this.journal, beforeMs, this.discovery.tables);
     if (cleanup !== undefined) await this.packer.commit();
     yield* cleanup ?? [];
@@ -222,6 +236,10 @@ export class BackupSession {
     const point = findFinalPoint(table, survey, env.wallMs());
     if (point === undefined) openGap(table, LOG_DISCARDED);
     else addRestorePoint(table, point.positions, point.timeMs, this.journal.nextNumber);
+    if (table.periods.length === 0)
+      this.options.note(
+        `table ${JSON.stringify(table.settings.name)} was dropped before it had been backed up`,
+      );
     table.isDropped = true;
     endTable(table, point?.timeMs ?? env.wallMs());
     await this.packer.commit();

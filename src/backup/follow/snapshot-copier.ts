@@ -89,7 +89,9 @@ export class SnapshotCopier {
   /** Continues the copies of the previous writer. Must be called before `schedule`. */
   async resume(tables: readonly TableHistory[], { copies }: Survey): Promise<void> {
     for (const entry of this.interrupted) {
-      const table = tables.find(({ groups }) => entry.groupId in groups);
+      const table = Object.values(this.journal.catalog.tables).find(({ groups }) => entry.groupId in groups);
+      // A backup of other tables leaves the copy to its owner.
+      if (table !== undefined && !tables.includes(table)) continue;
       const nodes = copies.get(entry.groupId)?.map(({ node }) => node) ?? [];
       const packs = await this.countIntactPacks(entry);
       if (table === undefined || packs === 0 || nodes.length === 0) entry.isAbandoned = true;

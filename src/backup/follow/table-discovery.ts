@@ -65,7 +65,7 @@ export class TableDiscovery {
     return `${this.catalog.timelines.length}.${tableId}`;
   }
 
-  private isSelected({ name }: Pick<TableInfo, 'name'>): boolean {
+  isSelected({ name }: Pick<TableInfo, 'name'>): boolean {
     return this.names.length === 0 || this.names.includes(name);
   }
 }

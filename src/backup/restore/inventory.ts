@@ -84,6 +84,19 @@ export class Inventory {
     this.tables = [...tables.values(), ...this.catalogTables()];
   }
 
+  /**
+   * Returns what the first backup at or after `timeMs` lists for itself. Later versions lack that if its records
+   * were missing for a while.
+   */
+  async tablesOfBackupAt(timeMs: number): Promise<ListedTable[]> {
+    const record = this.records.find((one) => (one.timeMs ?? 0) >= timeMs);
+    const catalog = record && (await this.reader.load(record.name).catch(ignoreCorrupt));
+    return Object.entries(catalog?.tables ?? {}).map(([key, table]) => {
+      const own = table.periods.filter(({ lastRecord }) => lastRecord === record!.number);
+      return { ...table, key, periods: own.map((period) => ({ ...period, fromMs: table.floorMs })) };
+    });
+  }
+
   /** Returns the version with the period's first restore point at or after `timeMs`. */
   async versionAt(
     { key }: ListedTable,

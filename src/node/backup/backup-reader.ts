@@ -62,6 +62,8 @@ export class BackupReader implements SlotReader {
   async *readState(groupId: number): AsyncGenerator<SnapshotPart, void> {
     const { checkpointer, engine, router, settings } = this.node;
     const slot = await this.confirmLeadership(groupId);
+    // A backup may reject a checkpoint that is older than the entries it has already read.
+    if (slot.stored?.meta.appliedIndex !== slot.appliedPosition.index) await checkpointer.runRound();
     const range = stableRangeOf(slot);
     const view = await openSnapshotView(engine, checkpointer, slot);
     // There is no checkpoint yet, so the log contains everything.

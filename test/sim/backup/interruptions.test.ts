@@ -220,3 +220,40 @@ test('slots that split off during a snapshot share it', () =>
     assert.deepEqual(run.names('packs/'), run.names('packs/0000000001-'));
     assert.deepEqual(await run.restored({}, 'default dbsize'), [':320']);
   }));
+
+test('a full backup right after another needs none of its log', () =>
+  backupCase({}, async (run) => {
+    await run.once();
+    await run.call('default mset a 1 b 2');
+    await run.once();
+    for (const name of run.names('logs/')) run.store.objects.delete(name);
+    await run.once({ isFull: true });
+    assert.deepEqual(await run.restored({}, 'default dbsize'), [':2']);
+  }));
+
+test('a backup of another table leaves an interrupted copy alone', () =>
+  backupCase({ slots: 1 }, async (run) => {
+    await run.createTable('orders');
+    await run.fill(60);
+    run.onRequest = (method, name) => method === 'put' && name.startsWith('packs/') && run.target.sleep(100);
+    const { proc } = run.start({ tables: ['default'] });
+    await run.until(() => run.names('packs/').length > 8);
+    proc.kill();
+    const stored = run.names('packs/');
+    for (const table of ['orders', 'default']) await run.once({ tables: [table] });
+    assert.ok(stored.every((name) => run.store.objects.has(name)));
+    assert.deepEqual(await run.restored({}, 'default dbsize'), [':60']);
+  }));
+
+test('a record that is put back brings its backups back', () =>
+  backupCase({ logBytes: 30_000 }, async (run) => {
+    for (const value of [1, 2, 3]) await run.call(`default set a ${value}`).then(() => run.once());
+    const name = run.names('catalog/').at(-2)!;
+    const record = run.store.objects.get(name)!;
+    run.store.objects.delete(name);
+    await run.fill(100);
+    await run.until(() => run.sim.machines.every(({ node }) => node!.binlog.sizeBytes < 70_000));
+    assert.equal((await run.once()).gaps.length, 1);
+    run.store.objects.set(name, record);
+    assert.deepEqual(await run.restored({ backup: run.results[2]!.name }, 'default get a'), ['"3"']);
+  }));

@@ -56,3 +56,33 @@ test('expired backups are deleted before the next one needs their space', () =>
       );
     await run.once({ ...ONE_DAY, isFull: true });
   }));
+
+test('a table that was just dropped keeps its expired backup if the end of its log was missed', () =>
+  backupCase({ ...MOVING_CLOCKS, logBytes: 30_000 }, async (run) => {
+    await run.setClocks(0);
+    await run.createTable('orders');
+    await run.call('orders set a 1');
+    await run.once(ONE_DAY);
+    await run.setClocks(2 * DAY_MS);
+    await run.fill(100, 'key', 'orders');
+    await run.change(run.target.dropTable('orders'));
+    await run.until(() => run.sim.machines.every(({ node }) => node!.binlog.sizeBytes < 50_000));
+    assert.equal((await run.once(ONE_DAY)).gaps[0]!.table, 'orders');
+    assert.deepEqual(await run.restored({ tables: ['orders'] }, 'orders dbsize'), [':1']);
+  }));
+
+test('a short retention for one table does not shorten that of another', () =>
+  backupCase(MOVING_CLOCKS, async (run) => {
+    await run.setClocks(0);
+    await run.createTable('orders');
+    for (const day of [0, 2, 4]) {
+      await run.setClocks(day * DAY_MS);
+      await run.call(`orders set a ${day}`);
+      await run.once({ tables: ['orders'], keepMs: 30 * DAY_MS });
+      await run.once({ tables: ['default'], ...ONE_DAY });
+    }
+    assert.deepEqual(
+      await run.restored({ tables: ['orders'], backup: run.results[0]!.name }, 'orders get a'),
+      ['"0"'],
+    );
+  }));
