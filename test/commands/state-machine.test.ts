@@ -32,7 +32,8 @@ function throwing(thrown: unknown): Txn {
     copy: fail,
     sparseBytes: fail,
     editSparseBytes: fail,
-    internal: fail,
+    // The restore fence is looked up before the handler runs.
+    internal: () => undefined,
     rows: fail,
     claimKeys: fail,
     claimPattern: fail,
