@@ -2,10 +2,12 @@
  * A stub slot for testing admission in isolation. It is always the leader, has an empty state and a manual
  * clock, and schedules nothing. The test advances the requests.
  */
+
 import assert from 'node:assert/strict';
 import { Admission } from '../../src/slot/admission.js';
 import type { Argv } from '../../src/slot/model/state-machine.js';
 import type { ServedSlot } from '../../src/slot/requests/served-slot.js';
+import { UnreadableData } from '../../src/slot/requests/unreadable-data.js';
 import { emptyPoolStats } from '../../src/slot/state/pool/pool-stats.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
@@ -28,6 +30,7 @@ export class StubSlot {
   readonly clock = { lastStampMs: 0, nowMs: () => 0, coarseNowMs: () => 0 };
   readonly state = new SlotState(new MemoryEngine(), () => 2, 1, undefined);
   readonly isLeaderUpToDate = true;
+  readonly unreadable = new UnreadableData(this as never);
   readonly admission = new Admission(this as unknown as ServedSlot<string>, {
     wakeClient: () => assert.fail('no client blocks'),
     wakeAllClients: () => assert.fail('no client blocks'),
