@@ -88,6 +88,17 @@ for (const replicas of [1, 3]) {
     }));
 }
 
+test('the first read after all nodes restart succeeds in whatever order they connect', async () => {
+  for (let seed = 1; seed <= 20; seed++)
+    await withClocks({ replicas: 1, seed }, async (cluster) => {
+      await cluster.execute('SET key v EX 1000');
+      for (let round = 0; round < 3; round++) {
+        await cluster.restart();
+        assert.deepEqual(await cluster.execute('GET key'), ['v'], `seed ${seed}`);
+      }
+    });
+});
+
 test('with one machine down, one wrong clock of the other two does no harm', () =>
   withClocks({}, async (cluster) => {
     const { sim } = cluster;

@@ -10,7 +10,7 @@ import { simulate } from './simulate.js';
 import { Totals } from './totals.js';
 
 /** seeds.long.ts runs many more. */
-const SEEDS = 20;
+const SEEDS = 27;
 /** Nondeterminism shows up in many seeds, so a sample is enough. `npm run sim` runs every seed twice. */
 const TWICE_EVERY = 10;
 

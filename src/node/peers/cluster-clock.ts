@@ -128,8 +128,7 @@ export class ClusterClock {
 
   onMessage(from: NodeId, message: ClockMessage): void {
     if (message.kind === 'reply') return this.addSample(from, message.sentMs, message.wallMs);
-    if (message.kind === 'probe')
-      return this.send(from, { kind: 'reply', sentMs: message.sentMs, wallMs: this.env.wallMs() });
+    if (message.kind === 'probe') return this.onProbe(from, message.sentMs);
     this.samples.delete(from);
     this.computedFor = undefined;
     this.probe(from);
@@ -137,6 +136,14 @@ export class ClusterClock {
 
   private get isEnabled(): boolean {
     return this.deps.featureLevel() >= CLUSTER_CLOCK_LEVEL;
+  }
+
+  private onProbe(peer: NodeId, sentMs: number): void {
+    this.send(peer, { kind: 'reply', sentMs, wallMs: this.env.wallMs() });
+    // The peer could not reply before its own connection was open, and slots are waiting for a sample.
+    const isPending =
+      this.offsets === undefined && this.env.monotonicMs() < (this.pendingUntilMs ?? Infinity);
+    if (isPending && !this.samples.has(peer)) this.probe(peer);
   }
 
   private addSample(peer: NodeId, sentMs: number, wallMs: number): void {
