@@ -51,12 +51,12 @@ export async function selectTables(inventory: Inventory, target: RestoreTarget):
   const isUnknown = (table: string): boolean => !inventory.tables.map(nameOf).includes(table);
   if (names.some(isUnknown)) await inventory.addManifests();
   if (names.some(isUnknown)) throw new Error(`the backup location has no ${quote(names.filter(isUnknown))}`);
-  const listed = find();
+  const inCatalog = find();
   const found =
-    isComplete(listed) || toMs === undefined
-      ? listed
+    isComplete(inCatalog) || toMs === undefined
+      ? inCatalog
       : matchAt(await inventory.tablesOfBackupAt(toMs), names, toMs, backup?.record);
-  if (!isComplete(found)) throw new Error(explain(inventory.tables, names, toMs, listed));
+  if (!isComplete(found)) throw new Error(explain(inventory.tables, names, toMs, inCatalog));
   const timeOf = ({ period }: Match): number => Math.min(toMs ?? period.toMs, period.toMs);
   const isWanted = ({ listed }: Match): boolean => names.length === 0 || names.includes(nameOf(listed));
   const times = found.matches.filter(isWanted).map(timeOf);
