@@ -18,12 +18,12 @@ export function filesIn(directory: string, pattern: RegExp): string[] {
     .map((name) => join(directory, name));
 }
 
-/** Flips a bit of `textOf(name)` in the last of the matching files that has it. */
+/** Flips a bit in the last copy of `textOf(name)`. Earlier ones are garbage, such as that of a rebuilt replica. */
 export function flipValue(directory: string, pattern: RegExp, name: string): void {
   const needle = textOf(name, 40).slice(20);
   const path = filesIn(directory, pattern).findLast((path) => readFileSync(path).includes(needle));
   assert.ok(path !== undefined, `no file has the value of ${name}`);
-  flipByte(path, readFileSync(path).indexOf(needle));
+  flipByte(path, readFileSync(path).lastIndexOf(needle));
 }
 
 export function flipByte(path: string, offset: number): void {
