@@ -138,7 +138,7 @@ export class SlotEvictor {
         if (next === undefined) wraps++;
         this.hand = next ?? state.order.firstPosition;
       });
-    return [...sample.values()];
+    return [...sample.values()].filter(({ name }) => !this.slot.unreadable.has(name));
   }
 
   private sweep(from: ScanPosition, onBatch: (batch: SweptBatch) => void): Promise<void> {

@@ -7,16 +7,16 @@
  */
 import { degradedReason } from '../../cluster/degraded.js';
 import type { CorruptMember } from '../../cluster/topology.js';
-import { parseRecordKey } from '../../slot/model/key-encoding.js';
-import { PAGE_AREA } from '../../slot/model/page-keys.js';
 import { incarnationOf } from '../../slot/model/replica-descriptor.js';
 import type { CorruptionListener } from '../../storage/values/options.js';
+import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
 import { startLeadershipTransfer } from '../topology/members.js';
 import type { ReplicasDeps } from './deps.js';
 
 /** A transfer may fail, and a degraded replica may be elected again. */
 const TRANSFER_INTERVAL_MS = 3000;
+const ROWS_MAX = 100_000;
 
 interface OpenReplicas {
   readonly all: Iterable<NodeSlot>;
@@ -28,6 +28,8 @@ export class DegradedReplicas implements CorruptionListener {
   private readonly errors = new Map<NodeSlot, Error>();
   /** The errors that the value log has attributed to a row. */
   private readonly attributed = new WeakSet<Error>();
+  /** The unreadable rows, by their physical keys. */
+  private readonly rows = new Map<string, Error>();
 
   constructor(
     private readonly deps: ReplicasDeps,
@@ -49,12 +51,23 @@ export class DegradedReplicas implements CorruptionListener {
     this.attributed.add(error);
     for (const slot of this.replicas.all) {
       if (slot.isClosed || !this.deps.engine.ownsRow(slot.state.stateId, row)) continue;
-      if (row.readUInt16BE(4) < PAGE_AREA) slot.unreadable.addKey(parseRecordKey(row).key);
+      if (this.rows.size < ROWS_MAX) {
+        this.rows.set(toLatin1(row), error);
+        slot.unreadable.addRow(row);
+      }
       return this.add(slot, error);
     }
   }
 
+  /** Must be called after a split or merge, which gives rows to another replica. */
+  onRowsMoved(): void {
+    const rows = [...this.rows];
+    this.onRepaired();
+    for (const [row, error] of rows) this.onUnreadableRow(fromLatin1(row), error);
+  }
+
   onRepaired(): void {
+    this.rows.clear();
     for (const [slot, error] of this.errors) {
       slot.unreadable.clear();
       if (this.attributed.has(error)) this.errors.delete(slot);

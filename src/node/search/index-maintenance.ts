@@ -77,9 +77,7 @@ export class IndexMaintenance {
         });
         return result;
       },
-      requireReadable: async (names) => {
-        if (slot.unreadable.isOnlyCopy) await state.load(names.map(fromKeyName));
-      },
+      requireReadable: (names) => slot.unreadable.requireReadable(names.map(fromKeyName)),
       propose: (message) =>
         new Promise((resolve) => {
           if (state.stateId !== stateId || !this.hasWork(slot)) return resolve(false);

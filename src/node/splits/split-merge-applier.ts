@@ -23,6 +23,7 @@ import { isSplit } from './splits.js';
 /** The part of `Replicas` (`node/replicas/replicas.ts`) that splits and merges use. */
 export interface ReplicaStore {
   readonly all: Iterable<NodeSlot>;
+  readonly degraded: { onRowsMoved(): void };
   get(groupId: number): NodeSlot | undefined;
   /**
    * Returns whether the member may be created: it has never existed on this node, and the node has no other
@@ -87,6 +88,7 @@ export class SplitMergeApplier {
     const newReplica = newSlot && (await this.getOrCreateRightReplica(slot, newSlot));
     while (this.isOpen(slot) && !(await applySplit(this.deps, slot, newReplica)))
       await pause(this.deps.env, RETRY_INTERVAL_MS);
+    this.replicas.degraded.onRowsMoved();
     if (slot.isLeader && newReplica !== undefined) this.campaignForNewSlot(newReplica);
   }
 
@@ -154,7 +156,8 @@ export class SplitMergeApplier {
       // A snapshot may have skipped the merge.
       if (slot.state.ownership.mergeSource !== groupId) return;
       const source = this.replicas.get(groupId);
-      if (source?.state.ownership.isMergingAway && (await applyMerge(this.deps, slot, source))) return;
+      if (source?.state.ownership.isMergingAway && (await applyMerge(this.deps, slot, source)))
+        return this.replicas.degraded.onRowsMoved();
       if (env.monotonicMs() < deadlineMs) continue;
       return this.replicas.quarantine(
         slot,

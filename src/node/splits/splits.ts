@@ -138,7 +138,10 @@ async function relocatePages(
 ): Promise<boolean> {
   while (misplaced.size > 0 && leading.isValid) {
     const keys = [...misplaced].slice(0, RELOCATE_BATCH_KEYS).map(fromKeyName);
-    if (!(await executeCommand(env, slot, { kind: 'copyPages', keys }))) return false;
+    const isReadable = await slot.unreadable
+      .requireReadable(keys)
+      .then(() => true, slot.unreadable.onReadFailed);
+    if (!isReadable || !(await executeCommand(env, slot, { kind: 'copyPages', keys }))) return false;
   }
   return leading.isValid;
 }

@@ -46,7 +46,7 @@ export interface ApplierDeps<R> extends LoopControl {
   };
   readonly unreadable: {
     readonly maySkipWrites: boolean;
-    readonly names: ReadonlySet<string>;
+    readonly has: (name: string) => boolean;
     onReadFailed(error: unknown): void;
     onApplyFailed(corruption: Error, retry: () => void): void;
   };
@@ -288,7 +288,7 @@ export class Applier<R> {
     const corruption = execution.corruptionOf(needs);
     if (
       needs.length === 0 ||
-      (corruption && unreadable.maySkipWrites && execution.trySkip(needs, unreadable.names))
+      (corruption && unreadable.maySkipWrites && execution.trySkip(needs, unreadable.has))
     ) {
       this.deps.wakeLast();
       return false;

@@ -122,7 +122,8 @@ export class EntryExecution<R> {
   private argumentsSinceClockCheck = 0;
   /** The loads that have met corruption, by `signatureOfNeeds`. */
   private failedLoads: Map<string, Error> | undefined;
-  private skippedExpiries: ReadonlySet<string> | undefined;
+  /** The unreadable keys that this entry neither expires nor evicts. */
+  private skippedKeys: ReadonlySet<string> | undefined;
 
   constructor(
     private readonly state: SlotState,
@@ -178,21 +179,30 @@ export class EntryExecution<R> {
   }
 
   /** Skips the work that has just faulted on corrupt data. Returns false if that is unsafe. */
-  trySkip(needs: readonly PageNeed[], unreadableNames: ReadonlySet<string>): boolean {
-    return this.phase === 'due' ? this.trySkipExpiry(needs, unreadableNames) : this.trySkipCommand();
+  trySkip(needs: readonly PageNeed[], isUnreadable: (name: string) => boolean): boolean {
+    if (this.phase === 'due') return this.trySkipExpiry(needs, isUnreadable);
+    const body = this.entry.bodies[this.bodyIndex];
+    if (body?.kind !== 'step' || body.command.kind !== 'evict') return this.trySkipCommand();
+    const hasSkipped = this.skipKeys(body.command.keys.map(toKeyName).filter(isUnreadable));
+    this.hasSkippedCommand ||= hasSkipped;
+    return hasSkipped;
+  }
+
+  private skipKeys(names: readonly string[]): boolean {
+    const earlier = this.skippedKeys ?? new Set<string>();
+    this.skippedKeys = new Set([...earlier, ...names]);
+    return this.skippedKeys.size > earlier.size;
   }
 
   /** An expired key is invisible even if it is not removed. Its expiry row stays, so a restart tries again. */
-  private trySkipExpiry(needs: readonly PageNeed[], unreadableNames: ReadonlySet<string>): boolean {
+  private trySkipExpiry(needs: readonly PageNeed[], isUnreadable: (name: string) => boolean): boolean {
     if (this.due !== undefined) {
       this.removed++;
       return true;
     }
-    const names = needs
-      .flatMap((need) => (need.kind === 'record' ? toKeyName(need.key) : []))
-      .filter((name) => unreadableNames.has(name));
-    this.skippedExpiries = new Set(names);
-    return names.length > 0;
+    return this.skipKeys(
+      needs.flatMap((need) => (need.kind === 'record' ? toKeyName(need.key) : [])).filter(isUnreadable),
+    );
   }
 
   /**
@@ -308,7 +318,7 @@ export class EntryExecution<R> {
       return [];
     this.fieldsLeft = this.expiryLimit;
     const { due, unknown, needsLoad } = expiry.takeDue(timeMs, this.fieldsLeft, (entry) =>
-      this.skippedExpiries?.has(entry.name) ? 'stale' : classifyExpiry(entry),
+      this.skippedKeys?.has(entry.name) ? 'stale' : classifyExpiry(entry),
     );
     const needs = unknown.map(expiringRecord);
     if (needsLoad) needs.push({ kind: 'expiries' });
@@ -371,15 +381,17 @@ export class EntryExecution<R> {
     const reply =
       command.kind === 'index'
         ? this.indexUpdater.apply(txn, command.message)
-        : this.stateMachine.applyInternal(txn, isEviction ? this.withoutLockedKeys(command) : command);
+        : this.stateMachine.applyInternal(txn, isEviction ? this.withEvictableKeys(command) : command);
     this.publish(txn);
     if (isEviction) this.evictedKeys += txn.notices.length;
     this.progress.announcedEntries = 0;
     return reply;
   }
 
-  private withoutLockedKeys(command: EvictCommand): EvictCommand {
-    return { ...command, keys: command.keys.filter((key) => !this.state.locks.isHeld(toKeyName(key))) };
+  private withEvictableKeys(command: EvictCommand): EvictCommand {
+    const mustStay = (name: string): boolean =>
+      this.state.locks.isHeld(name) || this.skippedKeys?.has(name) === true;
+    return { ...command, keys: command.keys.filter((key) => !mustStay(toKeyName(key))) };
   }
 
   private applyPipelined(batch: CommandBatch): R[] {

@@ -306,6 +306,7 @@ export class Reads<R> {
   private rejectUnreadable(read: PendingRead<R>, error: unknown): void {
     const { unreadable } = this.slot;
     unreadable.onReadFailed(error);
+    unreadable.onRequestFailed(read.request.body);
     if (read.isPending) this.requests.settleRead(read, { kind: 'rejected', reason: unreadable.rejection });
     this.slot.wake();
   }

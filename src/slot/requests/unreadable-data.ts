@@ -9,21 +9,26 @@ import { membersOf } from '../../raft/membership.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Env } from '../../runtime/env.js';
 import { isCorruption } from '../../storage/corruption.js';
-import { toKeyName } from '../model/key-encoding.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import { readFirstRows } from '../../storage/engine/rows.js';
+import { fromKeyName, parseRecordKey, toKeyName } from '../model/key-encoding.js';
+import { generationOfPageKey, generationRange, PAGE_AREA } from '../model/page-keys.js';
 import { keysOfBody, type RequestBody } from '../model/request-body.js';
 import type { StateMachine } from '../model/state-machine.js';
+import type { Generation } from '../model/value-body.js';
+import { generationOf } from '../state/pool/cached-record.js';
 import type { SlotState } from '../state/slot-state.js';
 import type { RejectionReason } from './request.js';
 
-const KEYS_MAX = 100_000;
 const APPLY_RETRY_MS = 1000;
 
 /** The members of `Slot` that are used here. */
 interface ReadingSlot {
   readonly env: Pick<Env, 'after'>;
+  readonly disks: { readonly engine: Engine };
   readonly raft: Raft;
   readonly state: SlotState;
-  readonly stateMachine: Pick<StateMachine<unknown>, 'keys' | 'isBlindWrite'>;
+  readonly stateMachine: Pick<StateMachine<unknown>, 'keys' | 'isBlindWrite' | 'undeclaredKeys'>;
   readonly peers: { featureLevel(): number };
   report(event: { readonly kind: 'unreadable'; readonly error: Error }): void;
   fatal(error: unknown): void;
@@ -36,7 +41,11 @@ export class UnreadableData {
    */
   skippedIndex = 0;
   /** The keys whose records are known to be unreadable. */
-  readonly names = new Set<string>();
+  private readonly names = new Set<string>();
+  /** The names of the generations that are known to have an unreadable page. */
+  private readonly generations = new Set<string>();
+  /** The keys that had such a generation when their records were last seen. */
+  private readonly owners = new Set<string>();
 
   constructor(private readonly slot: ReadingSlot) {}
 
@@ -74,12 +83,36 @@ export class UnreadableData {
     else slot.fatal(corruption);
   }
 
-  addKey(key: Buffer): void {
-    if (this.names.size < KEYS_MAX) this.names.add(toKeyName(key));
+  addRow(row: Buffer): void {
+    if (row.readUInt16BE(4) < PAGE_AREA) this.names.add(toKeyName(parseRecordKey(row).key));
+    else this.generations.add(generationOfPageKey(row).name);
+  }
+
+  /** A page does not name its key, so that is learned from the requests that fail, while their records are cached. */
+  onRequestFailed(body: RequestBody): void {
+    for (const key of keysOfBody(body, this.slot.stateMachine)) this.updateOwner(toKeyName(key));
   }
 
   clear(): void {
     this.names.clear();
+    this.generations.clear();
+    this.owners.clear();
+  }
+
+  /** Returns true if some part of the key has been found unreadable. */
+  readonly has = (name: string): boolean => this.names.has(name) || this.lacksPage(name);
+
+  /** Rejects if the slot could not survive an internal command that reads these keys in full. */
+  async requireReadable(keys: readonly Buffer[]): Promise<void> {
+    if (!this.isOnlyCopy) return;
+    const { state, disks } = this.slot;
+    await state.load(keys);
+    for (const key of keys) {
+      const generation = this.cachedGeneration(toKeyName(key));
+      if (generation === undefined) continue;
+      const pages = generationRange(state.stateId, generation);
+      await readFirstRows(disks.engine, pages, Number.POSITIVE_INFINITY, () => undefined);
+    }
   }
 
   /**
@@ -87,18 +120,45 @@ export class UnreadableData {
    * short string, so it is let through only in the form that can be skipped.
    */
   blocksWrite(body: RequestBody): boolean {
-    if (this.names.size === 0 || !this.isOnlyCopy) return false;
+    if (this.names.size + this.generations.size === 0 || !this.isOnlyCopy) return false;
     const { stateMachine } = this.slot;
     if (body.kind === 'step')
       return body.command.kind === 'lock' && keysOfBody(body, stateMachine).some(this.isUnreadable);
     return body.commands.some((argv) => {
       const keys = stateMachine.keys(argv);
-      const mayRepair = body.kind === 'pipelined' && keys.length === 1 && stateMachine.isBlindWrite?.(argv);
-      return !mayRepair && keys.some(this.isUnreadable);
+      if (body.kind !== 'pipelined' || keys.length > 1 || stateMachine.undeclaredKeys?.(argv) !== undefined)
+        return keys.some(this.isUnreadable);
+      // The command can be skipped, and may not need the bad page of a large value.
+      return !stateMachine.isBlindWrite?.(argv) && keys.some(this.lacksRecord);
     });
   }
 
-  private readonly isUnreadable = (key: Buffer): boolean => {
+  private readonly isUnreadable = (key: Buffer): boolean =>
+    this.lacksRecord(key) || this.lacksPage(toKeyName(key));
+
+  private lacksPage(name: string): boolean {
+    if (this.generations.size === 0) return false;
+    this.updateOwner(name);
+    if (!this.owners.has(name)) return false;
+    // The key may have been replaced and evicted since.
+    this.slot.state.load([fromKeyName(name)]).then(
+      () => this.updateOwner(name),
+      () => {},
+    );
+    return true;
+  }
+
+  private updateOwner(name: string): void {
+    if (this.generations.has(this.cachedGeneration(name)?.name ?? '')) this.owners.add(name);
+    else if (this.slot.state.findHead(name) !== undefined) this.owners.delete(name);
+  }
+
+  private cachedGeneration(name: string): Generation | undefined {
+    const cached = this.slot.state.findHead(name);
+    return typeof cached === 'object' ? generationOf(cached.record) : undefined;
+  }
+
+  private readonly lacksRecord = (key: Buffer): boolean => {
     const { state } = this.slot;
     const name = toKeyName(key);
     if (!this.names.has(name) || state.find(name) !== undefined) return false;

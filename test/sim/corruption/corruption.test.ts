@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../src/runtime/random.js';
+import { PAGE_AREA } from '../../../src/slot/model/page-keys.js';
+import { SimTarget } from '../everything-scenario.js';
 import type { Scenario } from '../scenario.js';
 import type { SimCluster } from '../sim-cluster.js';
 import { send, settle } from './registers.js';
@@ -150,4 +152,54 @@ test('the backfill of an index waits at a corrupt document, and its slot keeps s
     assert.deepEqual(await call(CREATE_INDEX), ['OK']);
     await sim.scheduler.runUntil(sim.scheduler.nowUs + 2_000_000);
     assert.deepEqual(await call('GET second', 'FT.DROPINDEX titles'), [VALUE, 'OK']);
+  }));
+
+const FIELDS = Array.from({ length: 40 }, (_, at) => `f${at}`);
+const PAGE_READERS: Record<string, (sim: SimCluster, call: Call) => Promise<unknown>> = {
+  'a write to several keys': async (_, call) => {
+    for (const line of ['HGETALL doc{b}', 'COPY doc{b} copy']) assert.match((await call(line))[0]!, CORRUPT);
+  },
+  'a backfill': (_, call) => call(`FT.CREATE all SCHEMA ${FIELDS.join(' TAG ')} TAG`),
+  'a split': (sim) => settle(sim, new SimTarget(sim, undefined).split('default', 0, undefined)),
+};
+
+for (const [name, action] of Object.entries(PAGE_READERS))
+  test(`the only copy keeps serving when ${name} needs a corrupt page`, () =>
+    inCluster(SINGLE, async (sim, run, call) => {
+      await call('FLUSHDB');
+      for (const field of FIELDS) await call(`HSET doc{a} ${field} ${'v'.repeat(1000)}`);
+      await call('RENAME doc{a} doc{b}');
+      await run.corruptValue(
+        sim.machines[0]!,
+        sim.groupIds()[0]!,
+        'flip',
+        (row) => row.readUInt16BE(4) >= PAGE_AREA,
+      );
+      await run.restart(sim.machines[0]!);
+      await call('DBSIZE');
+      await action(sim, call);
+      await sim.scheduler.runUntil(sim.scheduler.nowUs + 5_000_000);
+      assert.deepEqual(await call('SET a 1', 'SET b 1'), ['OK', 'OK']);
+    }));
+
+test('eviction passes over a corrupt key in the only copy', () =>
+  inCluster(SINGLE, async (sim, run, call) => {
+    await call('FLUSHDB', `SET first ${VALUE}`, 'SET small 1', CREATE_INDEX, `HSET document ${HASH}`);
+    await run.corruptValue(sim.machines[0]!, sim.groupIds()[0]!, 'flip', 'document');
+    await run.restart(sim.machines[0]!);
+    await settle(sim, new SimTarget(sim, undefined).setLimit('default', 1, 'allkeys-random'));
+    await sim.scheduler.runUntil(sim.scheduler.nowUs + 5_000_000);
+    assert.deepEqual(await call('EXISTS small'), ['0']);
+  }));
+
+test('after a split, the new slot knows its corrupt keys', () =>
+  inCluster(SINGLE, async (sim, run, call) => {
+    await call('FLUSHDB', `SET doc{a} ${'v'.repeat(500)}`);
+    await run.corruptValue(sim.machines[0]!, sim.groupIds()[0]!, 'flip', 'doc{a}');
+    await run.restart(sim.machines[0]!);
+    assert.match((await call('GET doc{a}'))[0]!, CORRUPT);
+    await settle(sim, new SimTarget(sim, undefined).split('default', 0, undefined));
+    await sim.wait('the split', 30_000, () => sim.groupIds().length === 2);
+    assert.match((await call('RENAME doc{a} new{a}'))[0]!, CORRUPT);
+    assert.deepEqual(await call('SET a 1', 'SET b 1'), ['OK', 'OK']);
   }));

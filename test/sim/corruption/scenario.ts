@@ -186,7 +186,12 @@ export class CorruptionRun {
   }
 
   /** Corrupts the block of one of the replica's values, or of the key with the given name. */
-  async corruptValue(machine: SimMachine, groupId: number, fault: Fault, name = ''): Promise<void> {
+  async corruptValue(
+    machine: SimMachine,
+    groupId: number,
+    fault: Fault,
+    name: string | ((row: Buffer) => boolean) = '',
+  ): Promise<void> {
     const { engine, replicas, checkpointer } = machine.node!;
     await settle(this.sim, checkpointer.compact());
     const range = { ...stateRange(replicas.get(groupId)!.state.stateId), keysOnly: true } as const;
@@ -197,8 +202,9 @@ export class CorruptionRun {
       this.sim,
       readAllRows(machine.engine, { from: FIRST_DATA_KEY, to: BEYOND_ALL_KEYS }),
     );
+    const matches = typeof name === 'string' ? (row: Buffer) => row.includes(name) : name;
     const pointers = rows.flatMap(
-      ([key, value]) => (own.has(key.toString('hex', 4)) && key.includes(name) && parsePointer(value)) || [],
+      ([key, value]) => (own.has(key.toString('hex', 4)) && matches(key) && parsePointer(value)) || [],
     );
     if (pointers.length === 0) return;
     const { file, offset, blockBytes } = pick(this.random, pointers);
