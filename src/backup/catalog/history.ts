@@ -45,8 +45,8 @@ export type TableSettings = Omit<
 export interface TableHistory {
   readonly timeline: number;
   settings: TableSettings;
-  /** The size limits at the previous and the newest restore point. 0 means none. */
-  limits: number[];
+  /** The results of `limitOf` at the previous and the newest restore point. */
+  limits: string[];
   /** Keyed by group id. */
   groups: Record<string, GroupHistory>;
   /** True if no entry was missed since the newest restore point or, before the first, since the table's creation. */
@@ -226,4 +226,11 @@ export function packedSnapshots(bases: Iterable<Base>): PackedSnapshot[] {
   return [...bases].flatMap(({ snapshot }) =>
     snapshot !== undefined && 'packs' in snapshot ? [snapshot] : [],
   );
+}
+
+/** Returns the size limit with its eviction policy, or an empty string if there is none. */
+export function limitOf({
+  settings: { sizeLimitBytes, evictionPolicy = 'noeviction' },
+}: TableHistory): string {
+  return sizeLimitBytes ? `${sizeLimitBytes} ${evictionPolicy}` : '';
 }

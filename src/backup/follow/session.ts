@@ -196,6 +196,11 @@ export class BackupSession {
     const others = Object.values(this.journal.catalog.tables).filter(
       ({ settings }) => !this.discovery.isSelected(settings),
     );
+    const unlimited = others.find((table) => table.keepMs === undefined && table.periods.length > 0);
+    if (unlimited !== undefined)
+      return note(
+        `nothing is deleted, because table ${JSON.stringify(unlimited.settings.name)} was backed up to this location without --keep-days; include it in one backup with that option`,
+      );
     const longestMs = maxOf(
       others.flatMap((table) => table.keepMs ?? []),
       keepMs,

@@ -2,7 +2,14 @@
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { type Interval, joinIntervals } from '../../slot/model/position.js';
 import { Cut, positionsOf } from '../catalog/cut.js';
-import { type Base, emptyGroup, type GroupHistory, groupsOf, type TableHistory } from '../catalog/history.js';
+import {
+  type Base,
+  emptyGroup,
+  type GroupHistory,
+  groupsOf,
+  limitOf,
+  type TableHistory,
+} from '../catalog/history.js';
 import { baseAt, changesBetween, type Positions, traceLineage } from '../catalog/lineage.js';
 
 export function ensureGroup(table: TableHistory, groupId: number): GroupHistory {
@@ -119,7 +126,7 @@ export function addRestorePoint(
   table.floorMs = continues ? (period?.toMs ?? table.existedMs) : timeMs;
   if (continues && period !== undefined) Object.assign(period, { toMs: timeMs, lastRecord: record });
   else table.periods.push({ fromMs: table.floorMs, toMs: timeMs, firstRecord: record, lastRecord: record });
-  table.limits = [...table.limits.slice(-1), table.settings.sizeLimitBytes ?? 0];
+  table.limits = [table.limits.at(-1) ?? '', limitOf(table)];
   table.isContinuous = true;
   closeGap(table, timeMs);
 }

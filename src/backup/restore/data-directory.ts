@@ -19,8 +19,9 @@ import { EmbeddedStore } from '../../pm/stores/embedded.js';
 import type { Env } from '../../runtime/env.js';
 import { encodeSnapshotRecord } from '../../slot/checkpoint/state-switch.js';
 import { metaKey } from '../../slot/model/key-encoding.js';
-import { ALL_HASH_SLOTS } from '../../slot/model/position.js';
+import { ALL_HASH_SLOTS, isSameInterval } from '../../slot/model/position.js';
 import { encodeDescriptor, initialConfiguration, toMemberId } from '../../slot/model/replica-descriptor.js';
+import { intervalOf } from '../../slot/model/table-layout.js';
 import { encodeMeta } from '../../slot/state/record-codec.js';
 import type { BinlogRecord } from '../../storage/binlog/binlog.js';
 import { openBinlog } from '../../storage/binlog/recovery.js';
@@ -117,8 +118,11 @@ async function restoreTable(
   let hasOriginalLayout = true;
   let slot = 0;
   for await (const rebuilt of new Replay(workspace, request.packs, plan, plan.slots).run()) {
+    // A table that was itself restored has uneven slots from the start.
+    hasOriginalLayout &&=
+      !rebuilt.wasSplitOrMerged && isSameInterval(rebuilt.interval, intervalOf(table, slot));
+    if (rebuilt.restoreId !== undefined) table.restoreId = rebuilt.restoreId;
     pushAll(records, await createReplica(rebuilt, table, slot++));
-    hasOriginalLayout &&= !rebuilt.wasSplitOrMerged;
     request.onSlot(plan, rebuilt);
   }
   return hasOriginalLayout ? table : { ...table, starts: starts! };

@@ -53,6 +53,7 @@ export async function loadTable(
   source: RestoredTable,
   options: LoadOptions,
 ): Promise<LoadedTable> {
+  if (source.table.restoreId !== undefined) throw new Error(INCOMPLETE_ORIGINAL);
   const { topology, existing, summaries, restoreId } = await inspectTarget(cluster, options.name);
   const isInUse = existing !== undefined && !isIncomplete(existing, summaries);
   if (isInUse && !summaries.every(({ isEmpty }) => isEmpty)) throw new Error(NOT_EMPTY);

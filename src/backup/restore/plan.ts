@@ -3,9 +3,9 @@ import type { TableInfo } from '../../cluster/topology.js';
 import { decodeEntryTimestamp } from '../../slot/model/log-entry.js';
 import { comparePositions, type Interval } from '../../slot/model/position.js';
 import { groupBy } from '../../util/group-by.js';
-import { maxOf, pushAll } from '../../util/lists.js';
+import { pushAll } from '../../util/lists.js';
 import { Cut, positionsOf } from '../catalog/cut.js';
-import type { GroupHistory, LogRange } from '../catalog/history.js';
+import { type GroupHistory, type LogRange, limitOf } from '../catalog/history.js';
 import { baseAt, intervalAt, isRestorable } from '../catalog/lineage.js';
 import { ignoreCorrupt, type PackReader } from '../catalog/packs.js';
 import { StoredLog } from '../catalog/stored-log.js';
@@ -162,7 +162,7 @@ async function* recordsBefore(
 
 function toPlan(selected: SelectedTable, { positions }: Cut, outcomes: TxnOutcomes): TablePlan {
   const { table } = selected;
-  const { sizeLimitBytes: limit = 0, ...settings } = table.settings;
+  const { sizeLimitBytes, ...settings } = table.settings;
   if (!isRestorable(table, positions))
     throw new Error(
       `the catalog does not cover all keys of table ${JSON.stringify(settings.name)} at this time`,
@@ -174,11 +174,13 @@ function toPlan(selected: SelectedTable, { positions }: Cut, outcomes: TxnOutcom
       interval: intervalAt(table.groups[groupId]!, index),
     }))
     .sort((one, other) => comparePositions(one.interval.from, other.interval.from));
-  // It is not known when a limit changed, and the lower one could evict restored keys.
-  const limits = [limit, ...(isAtPoint(selected) ? [] : table.limits)];
+  // It is not known when a limit changed, and the later one could evict restored keys.
+  const isLimitKnown = isAtPoint(selected) || table.limits.every((limit) => limit === limitOf(table));
   const info: TableInfo = {
     ...settings,
-    ...(!limits.includes(0) && { sizeLimitBytes: maxOf(limits) }),
+    ...(isLimitKnown && sizeLimitBytes && { sizeLimitBytes }),
+    // The restore may have stopped before it reached any slot.
+    ...(isAtPoint(selected) && table.isRestoring && { restoreId: 1 }),
     slots: slots.length,
     starts: slots.map(({ interval }) => interval.from),
     groups: slots.map(({ group }) => ({ groupId: group.groupId, birthNodeIds: [] })),

@@ -2,6 +2,7 @@
  * Rebuilds some of a table's slots in a workspace. It loads their snapshots and replays their logs, including the
  * splits and merges, so ancestors that several slots share are replayed once.
  */
+import { decodeFence, FENCE_RECORD, LOADING } from '../../bulk-load/fence.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { put } from '../../node/splits/handover-writes.js';
 import type { StoredState } from '../../slot/checkpoint/stored-states.js';
@@ -63,6 +64,7 @@ export class Replay {
       slot.close();
       const { replicaId, meta, state } = slot;
       const wasSplitOrMerged = state.ownership.interval !== undefined;
+      const { phase, restoreId } = decodeFence(state.internal.get(FENCE_RECORD));
       yield {
         groupId: group.groupId,
         interval,
@@ -71,6 +73,7 @@ export class Replay {
         meta,
         replicaId,
         wasSplitOrMerged,
+        ...(phase === LOADING && { restoreId }),
       };
     }
     // These were only replayed for the halves that split off from them.

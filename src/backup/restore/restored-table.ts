@@ -14,6 +14,8 @@ export interface RestoredSlot {
   readonly engine: Engine;
   readonly stateId: number;
   readonly meta: StateMeta;
+  /** Set if an earlier restore was still loading the slot. */
+  readonly restoreId?: number;
 }
 
 export interface RestoredTable {

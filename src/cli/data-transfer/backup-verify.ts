@@ -45,6 +45,7 @@ async function verify(opened: BackupLocation, options: VerifyOptions): Promise<v
   if (options.all) for (const problem of await checkObjects(opened, inventory)) problems.add(problem);
   if (options.json)
     printResult(opened, { ok: problems.size === 0, tables: job?.tables ?? [], problems: [...problems] });
+  if (problems.size === 1) throw new Error(`verification found 1 problem: ${[...problems][0]}`);
   for (const problem of problems) opened.note(problem);
   if (job === undefined || problems.size > 0)
     throw new Error(`verification found ${plural(problems.size, 'problem')}`);

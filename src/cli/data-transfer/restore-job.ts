@@ -44,6 +44,7 @@ export function addScratchOption(command: Command): Command {
 export class RestoreJob {
   plans: readonly TablePlan[] = [];
   private readonly keys = new Map<TablePlan, number>();
+  private readonly incomplete = new Set<TablePlan>();
   private slotsDone = 0;
 
   private constructor(
@@ -95,7 +96,13 @@ export class RestoreJob {
     );
   }
 
-  readonly onSlot = (plan: TablePlan, { meta }: RestoredSlot): void => {
+  readonly onSlot = (plan: TablePlan, { meta, restoreId = plan.info.restoreId }: RestoredSlot): void => {
+    if (restoreId !== undefined && !this.incomplete.has(plan)) {
+      this.incomplete.add(plan);
+      this.opened.note(
+        `table ${JSON.stringify(plan.info.name)} was itself being restored, so it is incomplete and closed to clients`,
+      );
+    }
     this.keys.set(plan, (this.keys.get(plan) ?? 0) + meta.keys);
     this.slotsDone++;
     this.showProgress();
@@ -110,11 +117,15 @@ export class RestoreJob {
   }
 
   /** `alternatives` are the tables that the operator may have meant instead. */
-  private warnAboutTable({ table, info }: TablePlan, alternatives: Inventory['tables']): void {
+  private warnAboutTable({ catalog, table, info }: TablePlan, alternatives: Inventory['tables']): void {
     const { note } = this.opened;
     const name = `table ${JSON.stringify(info.name)}`;
-    if (table.isRestoring)
-      note(`${name} was itself being restored, so it is incomplete and closed to clients`);
+    if (info.sizeLimitBytes === undefined && new Set(table.limits).size > 1)
+      note(
+        `the size limit of ${name} changed around that time, so it has none; set one with \`talus table limit\``,
+      );
+    if (table.isDropped && catalog.cluster.users?.some(({ tables }) => tables !== undefined))
+      note(`dropping ${name} revoked the access of ACL users to it; grant it again with ACL SETUSER`);
     const dropped = alternatives.findLast(
       ({ settings, isDropped }) =>
         isDropped && settings.name === info.name && settings.tableId < info.tableId,

@@ -9,6 +9,7 @@
  * this node leads.
  */
 
+import { RESTORING } from '../../bulk-load/state-machine.js';
 import {
   type Args,
   CommandError,
@@ -226,7 +227,9 @@ export class ClientSession implements Session, RequestHandler {
     if (table === undefined) return this.respondNow(respond, this.context.noTableError);
     if (request.spec.scripts !== undefined) return this.slots.runScript(table, request, respond);
     if (request.spec.routing !== 'databases') return this.slots.run(table, request, respond, triedReadNow);
-    this.slots.runInTables(table, this.context.flushAllTables, request, respond);
+    const tables = this.context.flushAllTables;
+    if (tables.some(({ restoreId }) => restoreId !== undefined)) return this.respondNow(respond, RESTORING);
+    this.slots.runInTables(table, tables, request, respond);
     return 'resume';
   }
 

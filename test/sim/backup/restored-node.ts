@@ -7,7 +7,7 @@ import { planRestore, type TablePlan } from '../../../src/backup/restore/plan.js
 import { rebuildTable } from '../../../src/backup/restore/scratch.js';
 import { type RestoreTarget, selectTables } from '../../../src/backup/restore/selection.js';
 import { checkSlot } from '../../../src/backup/restore/verify.js';
-import type { PlacementClient } from '../../../src/cluster/topology.js';
+import type { PlacementClient, Topology } from '../../../src/cluster/topology.js';
 import { pause, silentLog } from '../../../src/runtime/env.js';
 import { MemoryEngine } from '../../../src/storage/engine/memory-engine.js';
 import { ClientConnection, type ClientEvents } from '../client-connection.js';
@@ -19,6 +19,7 @@ import type { SimBackups } from './backup-process.js';
 
 export interface RestoredNode {
   readonly plans: readonly TablePlan[];
+  readonly topology: Topology;
   connect(events: ClientEvents): ClientConnection;
   stop(): void;
 }
@@ -83,6 +84,7 @@ export async function restoreAndStart(backups: SimBackups, target: RestoreTarget
   let connectionId = 0;
   return {
     plans,
+    topology,
     connect: (events) =>
       new ClientConnection(
         { ...options, connectionId: ++connectionId, open: (own) => node.openSession(own, 'plain') },

@@ -71,18 +71,19 @@ test('a table that was just dropped keeps its expired backup if the end of its l
     assert.deepEqual(await run.restored({ tables: ['orders'] }, 'orders dbsize'), [':1']);
   }));
 
-test('a short retention for one table does not shorten that of another', () =>
-  backupCase(MOVING_CLOCKS, async (run) => {
-    await run.setClocks(0);
-    await run.createTable('orders');
-    for (const day of [0, 2, 4]) {
-      await run.setClocks(day * DAY_MS);
-      await run.call(`orders set a ${day}`);
-      await run.once({ tables: ['orders'], keepMs: 30 * DAY_MS });
-      await run.once({ tables: ['default'], ...ONE_DAY });
-    }
-    assert.deepEqual(
-      await run.restored({ tables: ['orders'], backup: run.results[0]!.name }, 'orders get a'),
-      ['"0"'],
-    );
-  }));
+for (const keepMs of [30 * DAY_MS, undefined])
+  test(`a short retention for one table does not shorten that of another (${keepMs ?? 'unlimited'})`, () =>
+    backupCase(MOVING_CLOCKS, async (run) => {
+      await run.setClocks(0);
+      await run.createTable('orders');
+      for (const day of [0, 2, 4]) {
+        await run.setClocks(day * DAY_MS);
+        await run.call(`orders set a ${day}`);
+        await run.once({ tables: ['orders'], keepMs });
+        await run.once({ tables: ['default'], ...ONE_DAY });
+      }
+      assert.deepEqual(
+        await run.restored({ tables: ['orders'], backup: run.results[0]!.name }, 'orders get a'),
+        ['"0"'],
+      );
+    }));
