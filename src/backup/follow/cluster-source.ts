@@ -48,6 +48,8 @@ interface Answers<Value> {
 
 export class ClusterSource {
   private readonly nodes = new Map<string, BackupNode>();
+  /** The nodes whose last call has failed. */
+  private readonly failures = new WeakMap<BackupNode, Error>();
   private view = TopologyView.empty;
 
   /** `addresses` are the peer addresses of some nodes. The others are found in the topology. */
@@ -109,16 +111,23 @@ export class ClusterSource {
       if (!this.nodes.has(address)) this.nodes.set(address, this.connect(address));
   }
 
+  /** A node that is silent would delay every call by the timeout, so one that has failed is awaited only if all do. */
   private async askAll<Value>(ask: (node: BackupNode) => Promise<Value>): Promise<Answers<Value>> {
-    const result: Answers<Value> = { answers: [], errors: [] };
-    const calls = [...this.nodes.values()].map((node) =>
-      ask(node).then(
-        (value) => result.answers.push({ node, value }),
-        (error: Error) => result.errors.push(error),
-      ),
-    );
-    await Promise.all(calls);
-    return result;
+    const { failures } = this;
+    const nodes = [...this.nodes.values()];
+    const answers: Answers<Value>['answers'] = [];
+    const errors = new Map(nodes.map((node) => [node, failures.get(node)]));
+    const calls = nodes.map(async (node) => {
+      try {
+        answers.push({ node, value: await ask(node) });
+        for (const map of [errors, failures]) map.delete(node);
+      } catch (error) {
+        for (const map of [errors, failures]) map.set(node, error as Error);
+      }
+    });
+    await Promise.all(calls.filter((_, at) => errors.get(nodes[at]!) === undefined));
+    if (answers.length === 0) await Promise.all(calls);
+    return { answers: [...answers], errors: [...errors.values()].flatMap((error) => error ?? []) };
   }
 
   private async askAny<Value>(ask: (node: BackupNode) => Promise<Value>): Promise<Value[]> {

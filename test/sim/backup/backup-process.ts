@@ -59,6 +59,7 @@ export class SimBackups {
   wallOffsetMs = 0;
   /** Called before a node is asked to confirm its logs. It may delay the request. */
   onConfirm = (_node: number): unknown => undefined;
+  onCall: (machine: SimMachine) => Promise<void> = async () => {};
   private processes = 0;
 
   constructor(readonly sim: SimCluster) {}
@@ -122,7 +123,8 @@ export class SimBackups {
   }
 
   private connect(proc: SimProcess, machine: SimMachine): BackupNode {
-    const call = <T>(run: (node: Node) => T | Promise<T>) => callNode(proc, machine, machine.node, run);
+    const call = <T>(run: (node: Node) => T | Promise<T>) =>
+      this.onCall(machine).then(() => callNode(proc, machine, machine.node, run));
     async function* stream<T>(open: (node: Node) => AsyncIterable<T>) {
       const { node, proc: server } = machine;
       const parts = await call(() => open(node!)[Symbol.asyncIterator]());

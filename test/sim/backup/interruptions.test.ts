@@ -5,6 +5,7 @@ import { PackReader } from '../../../src/backup/catalog/packs.js';
 import { CatalogReader } from '../../../src/backup/catalog/records.js';
 import { Inventory } from '../../../src/backup/restore/inventory.js';
 import { ObjectCheck } from '../../../src/backup/restore/verify.js';
+import { NotReadable } from '../../../src/rpc/services/backup-service.js';
 import { type BackupCase, backupCase } from './backup-case.js';
 import { MemoryStore, SMALL_LIMITS } from './backup-process.js';
 
@@ -256,4 +257,18 @@ test('a record that is put back brings its backups back', () =>
     assert.equal((await run.once()).gaps.length, 1);
     run.store.objects.set(name, record);
     assert.deepEqual(await run.restored({ backup: run.results[2]!.name }, 'default get a'), ['"3"']);
+  }));
+
+test('backups do not wait for a node that has stopped answering', () =>
+  backupCase({ slots: 1, replicas: 1 }, async (run) => {
+    const silent = run.sim.machines.find(({ node }) => !node!.replicas.get(run.sim.groupIds()[0]!))!;
+    let timeouts = 0;
+    run.onCall = async (machine) => {
+      if (machine !== silent) return;
+      await run.target.sleep(8000);
+      timeouts++;
+      throw new NotReadable('elsewhere', 'timed out');
+    };
+    await run.once();
+    assert.equal(timeouts, 1);
   }));
