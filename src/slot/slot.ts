@@ -104,7 +104,7 @@ export class Slot<R>
   readonly installer: SnapshotInstaller;
   /** Applies entries before they are committed. Set only for async groups. */
   private readonly earlyApply: EarlyApply | undefined;
-  private readonly logRetention: LogRetention;
+  readonly logRetention: LogRetention;
   private readonly tailExpiry: TailExpiry;
 
   /** Index of the last entry whose changes are in the storage engine. */

@@ -27,6 +27,7 @@ interface ReadingSlot {
   readonly env: Pick<Env, 'after'>;
   readonly disks: { readonly engine: Engine };
   readonly raft: Raft;
+  readonly logRetention: { retainsUpTo(index: number): boolean };
   readonly state: SlotState;
   readonly stateMachine: Pick<StateMachine<unknown>, 'keys' | 'isBlindWrite' | 'undeclaredKeys'>;
   readonly peers: { featureLevel(): number };
@@ -57,7 +58,15 @@ export class UnreadableData {
 
   /** True if no other replica applies the log, and could diverge from this one. */
   get maySkipWrites(): boolean {
-    return membersOf(this.slot.raft.status.configuration).length === 1;
+    const { status, peers } = this.slot.raft;
+    const { voters } = status.configuration;
+    // A learner that needs a snapshot cannot get one before the corrupt key has been replaced.
+    const needsSnapshot = (member: number): boolean =>
+      !this.slot.logRetention.retainsUpTo(1) && peers.some(({ id, match }) => id === member && match === 0);
+    return (
+      this.isOnlyCopy &&
+      membersOf(status.configuration).every((member) => member === voters[0] || needsSnapshot(member))
+    );
   }
 
   get rejection(): RejectionReason {
@@ -73,14 +82,12 @@ export class UnreadableData {
   };
 
   /**
-   * Gives up a replica that cannot apply an entry, unless its group needs its vote in order to replace it. Raft limits
-   * the entries that it accepts in the meantime.
+   * Gives up an only copy that cannot apply an entry. Any other replica stays, because its group may need its vote in
+   * order to replace it. Raft limits the entries that it accepts in the meantime.
    */
   onApplyFailed(corruption: Error, retry: () => void): void {
-    const { slot } = this;
-    const { voters, votersOutgoing } = slot.raft.status.configuration;
-    if (voters.length === 2 || votersOutgoing.length === 2) slot.env.after(APPLY_RETRY_MS, retry);
-    else slot.fatal(corruption);
+    if (this.isOnlyCopy) this.slot.fatal(corruption);
+    else this.slot.env.after(APPLY_RETRY_MS, retry);
   }
 
   addRow(row: Buffer): void {

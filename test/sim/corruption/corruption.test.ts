@@ -203,3 +203,13 @@ test('after a split, the new slot knows its corrupt keys', () =>
     assert.match((await call('RENAME doc{a} new{a}'))[0]!, CORRUPT);
     assert.deepEqual(await call('SET a 1', 'SET b 1'), ['OK', 'OK']);
   }));
+
+test('a slot is repaired from its leader when both followers cannot apply a write', () =>
+  inCluster({ machines: 3, replicas: 3 }, async (sim, run, call) => {
+    const groupId = sim.groupIds()[0]!;
+    const followers = sim.machines.filter(({ node }) => !node!.replicas.get(groupId)!.isLeader);
+    for (const follower of followers) await run.corruptValue(follower, groupId, 'flip', 'first');
+    await call('APPEND first x');
+    await run.assertRepaired();
+    assert.deepEqual(await call('GET first'), [`${VALUE}x`]);
+  }));
