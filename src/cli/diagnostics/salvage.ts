@@ -82,12 +82,14 @@ function* formatSlot({
   keys,
   lostKeys,
   unnamedKeys,
+  isLossCounted,
   suspectKeys,
   problems,
   quarantined,
 }: SlotSummary): Iterable<string> {
   const unnamed = unnamedKeys > 0 ? ` (${unnamedKeys} of unknown name)` : '';
-  yield `table ${table}, slot ${slot}: ${plural(keys, 'key')} kept, ${lostKeys} lost${unnamed}, ${suspectKeys} suspect`;
+  const lost = isLossCounted ? `${lostKeys} lost${unnamed}` : 'an unknown number lost';
+  yield `table ${table}, slot ${slot}: ${plural(keys, 'key')} kept, ${lost}, ${suspectKeys} suspect`;
   for (const problem of problems) yield `  ${problem}`;
   if (quarantined)
     yield '  it will be rebuilt from the other replicas; if they are permanently lost, add --unsafe';

@@ -17,6 +17,7 @@ import {
 import {
   ALL_HASH_SLOTS,
   ALL_NAMES,
+  contains,
   formatInterval,
   type Interval,
   isSameInterval,
@@ -32,12 +33,14 @@ import {
 import { decodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
 import type { ReplicaLog } from '../../storage/binlog/binlog-index.js';
 import type { BinlogRemains, ReplicaIdentity } from '../../storage/binlog/recovery.js';
+import type { EngineRange } from '../../storage/engine/engine.js';
 import { readFirstRows } from '../../storage/engine/rows.js';
 import { CORRUPT_VALUE } from '../../storage/values/background-reads.js';
 import { quoted } from '../../util/quote.js';
 import { createDescriptor } from '../replicas/new-members.js';
 import { desiredMemberIds } from '../topology/members.js';
 import type { TopologyView } from '../topology/topology-view.js';
+import { isRecordKey, LostMappings, type UnmappedState } from './lost-mappings.js';
 import type { UnassignedState } from './report.js';
 import type { SalvageSource } from './source.js';
 
@@ -48,6 +51,8 @@ export interface FoundState {
   readonly meta: StateMeta | undefined;
   readonly interval: Interval | undefined;
   readonly isGarbage: boolean;
+  /** True if the record of where its rows are stored is lost. */
+  readonly isMappingLost: boolean;
 }
 
 export interface FoundReplica {
@@ -69,6 +74,9 @@ export class Inventory {
   /** The state id of each replica id. */
   private readonly pointers = new Map<number, number>();
   private readonly unassigned = new Set<FoundState>();
+  /** The states that still have keys although their slots were merged away, with their table ids. */
+  private readonly absorbed = new Map<FoundState, number>();
+  private readonly groupIds = new Set<number>();
   lastStateId = 0;
 
   private constructor(private readonly source: SalvageSource) {}
@@ -92,30 +100,38 @@ export class Inventory {
     return installed?.meta?.appliedIndex === snapshot.index ? installed : current;
   }
 
-  findReplicas(
+  async findReplicas(
     binlog: BinlogRemains,
     view: TopologyView,
     nodeId: number,
     assignments: readonly Assignment[],
-  ): readonly FoundReplica[] {
+  ): Promise<readonly FoundReplica[]> {
     for (const state of this.states.values()) if (state.meta && !state.isGarbage) this.unassigned.add(state);
     const replicas: FoundReplica[] = [];
-    const knownGroups = new Set<number>();
     for (const log of binlog.index.sortedReplicas()) {
-      if (log.descriptor === undefined) continue;
-      const descriptor = decodeDescriptor(log.descriptor.value);
+      const encoded = (log.descriptor ?? log.tombstone)?.value;
+      if (!encoded?.length) continue;
+      const descriptor = decodeDescriptor(encoded);
       const state = this.stateOf({ replicaId: log.replicaId, snapshot: log.snapshot?.value });
       if (state !== undefined) this.unassigned.delete(state);
-      if (log.tombstone !== undefined) continue;
-      knownGroups.add(descriptor.groupId);
+      if (log.tombstone !== undefined) {
+        const { groupId, tableId } = descriptor;
+        if (state?.meta?.keys && view.isGroupGone(groupId) && view.tableById(tableId))
+          this.absorbed.set(state, tableId);
+        continue;
+      }
+      this.groupIds.add(descriptor.groupId);
       replicas.push({ descriptor, log, state });
     }
     if (binlog.corruption.length > 0 || this.unassigned.size > 0)
       for (const descriptor of expectedDescriptors(view, nodeId))
-        if (!knownGroups.has(descriptor.groupId))
+        if (!this.hasGroup(descriptor.groupId))
           replicas.push({ descriptor, log: undefined, state: undefined });
-    for (const assignment of assignments) this.applyAssignment(assignment, replicas, view);
+    const ofRows = assignments.filter(({ stateId }) => this.physicalIds.includes(stateId));
+    for (const assignment of assignments)
+      if (!ofRows.includes(assignment)) this.applyAssignment(assignment, replicas, view);
     this.assignUnambiguous(replicas, view);
+    await this.restoreMappings(ofRows, replicas, view);
     for (const [replicaId, stateId] of this.pointers) {
       const replica = replicas.find(({ state }) => state?.stateId === stateId);
       if (replica !== undefined) replica.log ??= binlog.index.replicas.get(replicaId);
@@ -123,13 +139,24 @@ export class Inventory {
     return replicas;
   }
 
-  async describeUnassigned(): Promise<readonly UnassignedState[]> {
+  /** Returns true if the binlog has a replica of the group that was not removed. */
+  hasGroup(groupId: number): boolean {
+    return this.groupIds.has(groupId);
+  }
+
+  /** Returns the states that were merged into an interval. Those that are never taken are reported as unassigned. */
+  takeAbsorbed(tableId: number, merged: Interval): readonly FoundState[] {
+    const states = [...this.absorbed].flatMap(([state, id]) =>
+      id === tableId && state.interval && contains(merged, state.interval) ? state : [],
+    );
+    for (const state of states) this.absorbed.delete(state);
+    return states;
+  }
+
+  async describeUnassigned(replicas: readonly FoundReplica[]): Promise<readonly UnassignedState[]> {
     const described: UnassignedState[] = [];
-    for (const { stateId, meta, interval } of this.unassigned) {
-      const records = { ...stateRange(stateId), to: recordRangeEnd(stateId), keysOnly: true } as const;
-      const sampleKeys = await readFirstRows(this.source.engine, records, SAMPLE_KEYS, (row) =>
-        quoted(parseRecordKey(row).key),
-      );
+    for (const { stateId, meta, interval } of [...this.unassigned, ...this.absorbed.keys()]) {
+      const sampleKeys = await this.sampleKeys(stateId);
       described.push({
         state: stateId,
         keys: meta!.keys,
@@ -137,7 +164,74 @@ export class Inventory {
         sampleKeys,
       });
     }
+    return this.source.problems.length === 0
+      ? described
+      : described.concat(await this.describeUnownedRows(replicas));
+  }
+
+  private async describeUnownedRows(replicas: readonly FoundReplica[]): Promise<UnassignedState[]> {
+    const known = [...this.states.values()].filter(({ meta, isGarbage }) => meta !== undefined || isGarbage);
+    const owners = known.concat(replicas.flatMap(({ state }) => state ?? [])).map(({ stateId }) => stateId);
+    const described: UnassignedState[] = [];
+    for (const state of this.physicalIds) {
+      const sampleKeys: string[] = [];
+      let keys = 0;
+      for await (const row of this.source.unownedKeys(recordRange(state), owners)) {
+        if (!isRecordKey(row, false) && !isRecordKey(row, true)) break;
+        if (keys++ < SAMPLE_KEYS) sampleKeys.push(quoted(parseRecordKey(row).key));
+      }
+      if (keys > 0) described.push({ state, keys, range: 'unknown', sampleKeys });
+    }
     return described;
+  }
+
+  private sampleKeys(stateId: number): Promise<string[]> {
+    return readFirstRows(this.source.engine, recordRange(stateId), SAMPLE_KEYS, (row) =>
+      quoted(parseRecordKey(row).key),
+    );
+  }
+
+  /** The ids that have rows but are not known as states, such as those that were split or merged. */
+  private get physicalIds(): readonly number[] {
+    const current = new Set(this.pointers.values());
+    return [...this.states.values()].flatMap(({ stateId, meta, isGarbage }) =>
+      meta || isGarbage || current.has(stateId) ? [] : stateId,
+    );
+  }
+
+  private async restoreMappings(
+    assignments: readonly Assignment[],
+    replicas: readonly FoundReplica[],
+    view: TopologyView,
+  ): Promise<void> {
+    const physicalIds = new Set(this.physicalIds);
+    const known = [...this.states.keys()].filter((stateId) => !physicalIds.has(stateId));
+    const mappings = new LostMappings(this.source, known);
+    const unmapped = new Map<number, UnmappedState>();
+    for (const { stateId, meta, interval, isMappingLost } of this.states.values())
+      if (isMappingLost) unmapped.set(stateId, { stateId, interval: interval!, keys: meta!.keys });
+    for (const assignment of assignments) {
+      const { table, slot } = assignment;
+      const ids = assignments.flatMap((other) =>
+        other.table === table && other.slot === slot ? other.stateId : [],
+      );
+      const replica = findReplica(assignment, replicas, view);
+      if (replica === undefined || replica.state?.isMappingLost === false) throw misfitError(assignment);
+      replica.state ??= {
+        stateId: ++this.lastStateId,
+        meta: undefined,
+        interval: undefined,
+        isGarbage: false,
+        isMappingLost: true,
+      };
+      const { stateId, interval = intervalOf(replica, view) } = replica.state;
+      if (!(await mappings.assign({ stateId, interval, keys: 0 }, ids))) throw misfitError(assignment);
+      unmapped.delete(stateId);
+    }
+    const candidates: number[] = [];
+    // An id whose meta row may be lost could be the state of another table.
+    for (const id of physicalIds) if (!(await this.source.mayBeOutdated(metaKey(id)))) candidates.push(id);
+    await mappings.infer([...unmapped.values()], candidates);
   }
 
   private async addState(stateId: number): Promise<void> {
@@ -147,31 +241,36 @@ export class Inventory {
       (await source.get(internalKey(stateId, INTERVAL))) ??
       (await source.get(internalKey(stateId, INITIAL_INTERVAL)));
     const isGarbage = (await source.get(nodeKey('garbage', stateId))) !== undefined;
+    const mappingKey = nodeKey('parts', stateId);
+    const isMappingLost =
+      meta !== undefined &&
+      interval !== undefined &&
+      decodeMeta(meta).keys > 0 &&
+      (await source.mayBeOutdated(mappingKey)) &&
+      (await source.get(mappingKey)) === undefined &&
+      (await this.sampleKeys(stateId)).length === 0;
     this.states.set(stateId, {
       stateId,
       meta: meta && decodeMeta(meta),
       interval: interval && decodeInterval(interval),
       isGarbage,
+      isMappingLost,
     });
     this.lastStateId = Math.max(this.lastStateId, stateId);
   }
 
   private applyAssignment(
-    { stateId, table, slot }: Assignment,
+    assignment: Assignment,
     replicas: readonly FoundReplica[],
     view: TopologyView,
   ): void {
+    const { stateId } = assignment;
     const state = this.states.get(stateId);
     if (state === undefined || !this.unassigned.delete(state))
       throw new Error(`state ${stateId} is not one of the unassigned states`);
-    const replica = replicas.find(({ descriptor }) => {
-      const location = view.locate(descriptor.groupId);
-      return location?.table.name === table && location.slot === slot;
-    });
+    const replica = findReplica(assignment, replicas, view);
     if (replica === undefined || replica.state !== undefined || !hasSameInterval(replica, state, view))
-      throw new Error(
-        `slot ${slot} of table ${table} is not on this node, already has data, or has another range than state ${stateId}`,
-      );
+      throw misfitError(assignment);
     replica.state = state;
   }
 
@@ -189,6 +288,31 @@ export class Inventory {
       this.unassigned.delete(state);
     }
   }
+}
+
+function recordRange(stateId: number): EngineRange {
+  return { ...stateRange(stateId), to: recordRangeEnd(stateId), keysOnly: true };
+}
+
+function findReplica(
+  { table, slot }: Assignment,
+  replicas: readonly FoundReplica[],
+  view: TopologyView,
+): FoundReplica | undefined {
+  return replicas.find(({ descriptor }) => {
+    const location = view.locate(descriptor.groupId);
+    return location?.table.name === table && location.slot === slot;
+  });
+}
+
+function misfitError({ stateId, table, slot }: Assignment): Error {
+  return new Error(
+    `slot ${slot} of table ${table} is not on this node, already has data, or has another range than state ${stateId}`,
+  );
+}
+
+function intervalOf({ descriptor }: FoundReplica, view: TopologyView): Interval {
+  return view.intervalOf(descriptor.groupId) ?? (descriptor.isByRange ? ALL_NAMES : ALL_HASH_SLOTS);
 }
 
 /** The only slot of a table may have no interval, or one that covers everything. */

@@ -6,8 +6,9 @@
  */
 import { stateMachine } from '../../scripting/state-machine.js';
 import { encodeSnapshotRecord } from '../../slot/checkpoint/state-switch.js';
-import { metaKey, nodeKey } from '../../slot/model/key-encoding.js';
+import { internalKey, metaKey, nodeKey } from '../../slot/model/key-encoding.js';
 import { decodeEntry } from '../../slot/model/log-entry.js';
+import { decodeNewSlot, NEW_SLOT } from '../../slot/model/range-records.js';
 import { encodeDescriptor, initialConfiguration } from '../../slot/model/replica-descriptor.js';
 import { keysOfBody, type RequestBody } from '../../slot/model/request-body.js';
 import { encodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
@@ -19,15 +20,18 @@ import type { CorruptionLog } from '../replicas/corrupt-replicas.js';
 import { desiredMemberIds } from '../topology/members.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import type { FoundReplica } from './inventory.js';
+import { finishLostMerges, type MergeDeps } from './lost-merges.js';
 import type { SalvageOutput } from './output.js';
 import { hasLosses, type SlotSummary } from './report.js';
 import { type CopyDeps, StateCopy } from './state-copy.js';
 
-export interface ReplicaCopyDeps extends CopyDeps {
+export interface ReplicaCopyDeps extends CopyDeps, MergeDeps {
   readonly binlog: BinlogRemains;
   readonly view: TopologyView;
   readonly corruptionLog: CorruptionLog;
   readonly isUnsafe: boolean;
+  /** The groups that get their data when the replicas salvaged so far replay a split. */
+  readonly pendingSplits: Set<number>;
   newStateId(): number;
 }
 
@@ -49,18 +53,29 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
     logEntries: 0,
     lostKeys: 0,
     unnamedKeys: 0,
+    isLossCounted: true,
     suspectKeys: 0,
     problems: [],
     quarantined: false,
   };
   const members = location ? desiredMemberIds(location.group) : descriptor.voters;
-  const { meta, entries, dropped } = await planResumption(deps, replica, members, summary.problems);
+  const { meta, entries: logged, dropped } = await planResumption(deps, replica, members, summary);
+  const merge = await finishLostMerges(deps, descriptor.tableId, meta && state, logged);
+  if (merge !== undefined)
+    summary.problems.push('recent writes may be lost: the log of a slot that was merged into it is gone');
+  const entries = merge?.entries ?? logged;
   summary.logEntries = entries.length;
   const stateId = (meta && state?.stateId) ?? deps.newStateId();
   const copy = new StateCopy(deps, stateId, summary);
   const pending = requestsOf(entries);
-  if (meta !== undefined) await copy.run(meta.keys, pending.length);
-  for (const request of pending) await reportDependents(copy, request);
+  if (meta !== undefined) {
+    if (state?.isMappingLost) summary.problems.push('the record of where its keys are stored is lost');
+    if (deps.source.hasUnknownGaps)
+      summary.problems.push('any key may be outdated, because a table file is incomplete');
+    await copy.run(meta.keys + (merge?.addedKeys ?? 0), pending.length, merge);
+    for (const request of pending) await reportDependents(copy, request, descriptor.isByRange === true);
+  }
+  await notePendingSplits(deps, stateId, pending);
   for (const request of requestsOf(dropped))
     for (const key of keysOfBody(request, stateMachine)) await copy.report(key, 'suspect');
   const recorded = log && deps.corruptionLog.get(log.replicaId);
@@ -84,16 +99,30 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
 }
 
 async function planResumption(
-  { binlog, source }: ReplicaCopyDeps,
-  { log, state }: FoundReplica,
+  { binlog, source, pendingSplits }: ReplicaCopyDeps,
+  { descriptor, log, state }: FoundReplica,
   voters: readonly number[],
-  problems: string[],
+  summary: SlotSummary,
 ): Promise<Resumption> {
+  const { problems } = summary;
   const stored =
     state?.meta && !(await source.mayBeOutdated(metaKey(state.stateId))) ? state.meta : undefined;
   const logProblem = log === undefined ? 'its log is missing' : log.corruptionReason;
   if (logProblem !== undefined) problems.push(`recent writes may be lost: ${logProblem}`);
   if (stored === undefined && (logProblem !== undefined || log!.compactedIndex > 0)) {
+    summary.isLossCounted = false;
+    const dropped =
+      log === undefined
+        ? []
+        : await binlog.entriesAfter(
+            log.replicaId,
+            Math.max(log.compactedIndex, state?.meta?.appliedIndex ?? 0),
+          );
+    if (state === undefined && pendingSplits.has(descriptor.groupId)) {
+      // A split hands its rows only to a replica that has neither a state nor a log.
+      problems.push('it gets its keys when the node repeats a split; the writes since that split are lost');
+      return { meta: undefined, entries: [], dropped };
+    }
     // It is unknown which entries the rows reflect, and none may be applied twice.
     problems.push(
       state === undefined ? 'its data was not found' : 'the position of its last checkpoint is lost',
@@ -101,7 +130,7 @@ async function planResumption(
     const appliedIndex = Math.max(1, log?.lastIndex ?? 0);
     const appliedTerm = log?.termOf(appliedIndex) ?? 1;
     const defaults = { timeMs: 0, keys: 0, configuration: initialConfiguration({ voters }) };
-    return { meta: { ...defaults, ...state?.meta, appliedIndex, appliedTerm }, entries: [], dropped: [] };
+    return { meta: { ...defaults, ...state?.meta, appliedIndex, appliedTerm }, entries: [], dropped };
   }
   const { appliedIndex = 0, appliedTerm = 0 } = stored ?? {};
   const found = log === undefined ? [] : await binlog.entriesAfter(log.replicaId, appliedIndex);
@@ -115,12 +144,24 @@ async function planResumption(
   return { meta: stored, entries: found.slice(0, gapAt), dropped: found.slice(gapAt) };
 }
 
+async function notePendingSplits(
+  { source, pendingSplits }: ReplicaCopyDeps,
+  stateId: number,
+  pending: readonly RequestBody[],
+): Promise<void> {
+  const applied = await source.get(internalKey(stateId, NEW_SLOT));
+  if (applied !== undefined) pendingSplits.add(decodeNewSlot(applied).groupId);
+  for (const request of pending)
+    if (request.kind === 'step' && request.command.kind === 'split')
+      pendingSplits.add(request.command.newSlot.groupId);
+}
+
 function requestsOf(entries: readonly BinlogEntry[]): readonly RequestBody[] {
   return entries.flatMap(({ kind, data }) => (kind === 'command' ? decodeEntry(data).bodies : []));
 }
 
 /** The node will apply the request without the lost keys, so its result may differ from the original one. */
-async function reportDependents(copy: StateCopy, request: RequestBody): Promise<void> {
+async function reportDependents(copy: StateCopy, request: RequestBody, isByRange: boolean): Promise<void> {
   const groups =
     request.kind === 'step'
       ? [keysOfBody(request, stateMachine)]
@@ -128,8 +169,8 @@ async function reportDependents(copy: StateCopy, request: RequestBody): Promise<
           .filter((argv) => !stateMachine.isBlindWrite?.(argv))
           .map((argv) => stateMachine.keys(argv));
   for (const keys of groups) {
-    const areReported = await Promise.all(keys.map((key) => copy.isReported(key)));
-    if (areReported.includes(true)) for (const key of keys) await copy.report(key, 'suspect');
+    const areUnreliable = await Promise.all(keys.map((key) => copy.isUnreliable(key, isByRange)));
+    if (areUnreliable.includes(true)) for (const key of keys) await copy.report(key, 'suspect');
   }
 }
 

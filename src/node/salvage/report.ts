@@ -17,6 +17,8 @@ export interface SlotSummary {
   lostKeys: number;
   /** The lost keys whose names are lost too. They are included in `lostKeys`. */
   unnamedKeys: number;
+  /** False if the slot's key count is lost, so that `lostKeys` is only a lower bound. */
+  isLossCounted: boolean;
   suspectKeys: number;
   readonly problems: string[];
   /** True if the replica stays closed, in order to be rebuilt from its peers. */

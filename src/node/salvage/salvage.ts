@@ -69,7 +69,7 @@ export async function salvage(
       new SyncMarkFile(env, directory),
       (replica) => inventory.stateOf(replica)?.meta?.appliedIndex ?? 0,
     );
-    const replicas = inventory.findReplicas(binlog, view, nodeId, options.assign ?? []);
+    const replicas = await inventory.findReplicas(binlog, view, nodeId, options.assign ?? []);
 
     const output =
       options.output === undefined
@@ -78,7 +78,20 @@ export async function salvage(
     cleanups.push(async () => output?.close());
     if (output !== undefined) await copyTombstones(binlog, output);
     const [isUnsafe, newStateId] = [options.unsafe === true, (): number => ++inventory.lastStateId];
-    const deps = { source, output, notes, listener, binlog, view, corruptionLog, isUnsafe, newStateId };
+    const pendingSplits = new Set<number>();
+    const deps = {
+      source,
+      inventory,
+      output,
+      notes,
+      listener,
+      binlog,
+      view,
+      corruptionLog,
+      isUnsafe,
+      pendingSplits,
+      newStateId,
+    };
     const slots: SlotSummary[] = [];
     for (const replica of replicas) slots.push(await salvageReplica(deps, replica));
     await output?.put(nodeKey('counter', 0), u32(inventory.lastStateId));
@@ -86,7 +99,7 @@ export async function salvage(
     return {
       problems: source.problems.concat(binlog.corruption),
       slots,
-      unassigned: await inventory.describeUnassigned(),
+      unassigned: await inventory.describeUnassigned(replicas),
     };
   } finally {
     for (const cleanup of cleanups.reverse()) await cleanup();

@@ -2,12 +2,14 @@
 import { join } from 'node:path';
 import { silentLog } from '../../runtime/env.js';
 import { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
+import { stateRange } from '../../slot/model/key-encoding.js';
 import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
 import { catchCorruption } from '../../storage/corruption.js';
 import { withChecksums } from '../../storage/engine/checksum-engine.js';
 import type { Engine, EngineRange, EngineRow } from '../../storage/engine/engine.js';
+import { mayContain } from '../../storage/engine/level-filter.js';
 import { type LevelRemains, openLevelRemains } from '../../storage/engine/level-salvage.js';
-import { keyAfter, rangeAfter, readFirstRows } from '../../storage/engine/rows.js';
+import { keyAfter, rangeAfter, rangesOverlap, readFirstRows } from '../../storage/engine/rows.js';
 import type { Files } from '../../storage/files.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { readStepTolerantly } from '../../storage/values/background-reads.js';
@@ -74,6 +76,21 @@ export class SalvageSource {
     );
   }
 
+  get hasUnknownGaps(): boolean {
+    return this.remains.hasUnknownGaps;
+  }
+
+  /** Yields the keys that are stored in a range of one physical id, and belong to none of these states. */
+  async *unownedKeys(whole: EngineRange, stateIds: readonly number[]): AsyncGenerator<Buffer, void> {
+    const owners = stateIds.filter((stateId) => this.engine.isStoredIn(stateRange(stateId), whole));
+    for (let range: EngineRange = { ...whole, keysOnly: true }; ; ) {
+      const keys = await readFirstRows(this.remains.tree, range, STEP_ROWS, (key) => key);
+      if (keys.length === 0) return;
+      yield* keys.filter((key) => !owners.some((stateId) => this.engine.ownsRow(stateId, key)));
+      range = rangeAfter(range, keys.at(-1)!);
+    }
+  }
+
   /** Yields the rows of a range. An unreadable one has `CORRUPT_VALUE`. */
   async *rows(whole: EngineRange): AsyncGenerator<EngineRow, void> {
     for (let range = whole; ; ) {
@@ -110,8 +127,13 @@ export class SalvageSource {
 
   /** Returns true if a bad block may have held a newer version of the row. */
   async mayBeOutdated(key: Buffer): Promise<boolean> {
-    if (!this.mayHaveGaps({ from: key, to: keyAfter(key) })) return false;
-    return (await this.remains.newer?.get(this.engine.keyForRead(key))) === undefined;
+    const from = this.engine.keyForRead(key);
+    const mayBeLost = this.remains.lost.some(
+      (gap) =>
+        rangesOverlap(gap, { from, to: keyAfter(from) }) &&
+        (gap.filter === undefined || mayContain(gap.filter, from)),
+    );
+    return mayBeLost && (await this.remains.newer?.get(from)) === undefined;
   }
 
   async close(): Promise<void> {

@@ -11,26 +11,30 @@ import {
   expiryRange,
   internalKey,
   internalRange,
+  keyHashesOf,
   keyInState,
   parseInternalKey,
   parseRecordKey,
+  recordKey,
   recordRangeEnd,
   stateRange,
 } from '../../slot/model/key-encoding.js';
 import {
   generationOfPageKey,
   generationRange,
+  pageKey,
   reclaimKey,
   reclaimRange,
 } from '../../slot/model/page-keys.js';
 import { decodeNumber, encodeNumber, GENERATION_OFFSET } from '../../slot/model/range-records.js';
 import { INDEX_RECORD, postingRange, userKeyOfPosting } from '../../slot/model/secondary-index.js';
-import type { Generation } from '../../slot/model/value-body.js';
-import { generationOf, nextExpiryOf } from '../../slot/state/pool/cached-record.js';
+import type { LongString, PagedBody } from '../../slot/model/value-body.js';
+import { nextExpiryOf, pagedValueOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { CORRUPT_VALUE } from '../../storage/values/background-reads.js';
 import { quoted } from '../../util/quote.js';
+import { type FinishedMerge, recordMerge } from './lost-merges.js';
 import type { SalvageOutput } from './output.js';
 import { hasLosses, type KeyFinding, type SalvageListener, type SlotSummary } from './report.js';
 import type { SalvageSource } from './source.js';
@@ -58,7 +62,7 @@ export class StateCopy {
   ) {}
 
   /** Copies all rows except the meta row. `pendingRequests` is the number of requests in the log after the state. */
-  async run(expectedKeys: number, pendingRequests: number): Promise<void> {
+  async run(expectedKeys: number, pendingRequests: number, merge: FinishedMerge | undefined): Promise<void> {
     const { source, output } = this.deps;
     const { stateId, summary } = this;
     const records = { from: stateRange(stateId).from, to: recordRangeEnd(stateId) };
@@ -66,12 +70,15 @@ export class StateCopy {
     for await (const [row, value] of source.rows(records)) await this.copyRecord(row, value);
     summary.unnamedKeys = Math.max(0, expectedKeys - summary.keys - summary.lostKeys);
     summary.lostKeys += summary.unnamedKeys;
+    if (summary.isLossCounted && summary.keys > expectedKeys && source.problems.length > 0)
+      summary.problems.push('it has more keys than it had counted, so deleted keys may have reappeared');
     const hasGaps = source.mayHaveGaps(records) || summary.unnamedKeys > 0;
     if (hasGaps) summary.problems.push('a part of the list of keys is lost');
     for await (const [row] of source.rows(reclaimRange(stateId))) await output?.put(row, EMPTY);
     const internal = await this.readInternalRecords();
+    if (merge !== undefined) recordMerge(internal, merge);
     const indexRecord = internal.get(INDEX_RECORD);
-    if (indexRecord !== undefined && (hasGaps || !(await this.copyPostings()))) {
+    if (indexRecord !== undefined && (hasGaps || merge !== undefined || !(await this.copyPostings()))) {
       summary.problems.push('the search indexes are rebuilt when the node starts');
       internal.set(INDEX_RECORD, withBackfill(indexRecord, pendingRequests));
     }
@@ -94,8 +101,10 @@ export class StateCopy {
     await this.deps.listener.onKey({ table: this.summary.table, key: quoted(key), status });
   }
 
-  async isReported(key: Buffer): Promise<boolean> {
-    return (await this.hasNote('lost', key)) || this.hasNote('suspect', key);
+  /** Returns true if the key has been reported, or may be one of those that are lost with their names. */
+  async isUnreliable(key: Buffer, isByRange: boolean): Promise<boolean> {
+    if ((await this.hasNote('lost', key)) || (await this.hasNote('suspect', key))) return true;
+    return this.deps.source.mayBeOutdated(recordKey(this.stateId, keyHashesOf(key, isByRange), key));
   }
 
   private async copyPages(): Promise<void> {
@@ -117,12 +126,12 @@ export class StateCopy {
     const { key } = parseRecordKey(row);
     if (value === CORRUPT_VALUE) return this.report(key, 'lost');
     const record = decodeRecord(value);
-    const generation = generationOf(record);
+    const paged = pagedValueOf(record);
     const mayBeOutdated = await source.mayBeOutdated(row);
     // An outdated record does not match its pages, which may even belong to another key after a rename.
-    if (generation !== undefined && mayBeOutdated) return this.report(key, 'lost');
-    if (generation !== undefined && (await this.lacksPages(generation))) {
-      await output?.put(reclaimKey(this.stateId, generation), EMPTY);
+    if (paged !== undefined && mayBeOutdated) return this.report(key, 'lost');
+    if (paged !== undefined && (await this.lacksPages(paged))) {
+      await output?.put(reclaimKey(this.stateId, paged.generation), EMPTY);
       return this.report(key, 'lost');
     }
     if (mayBeOutdated) await this.report(key, 'suspect');
@@ -132,12 +141,14 @@ export class StateCopy {
     if (expireAtMs !== undefined) await output?.put(expiryKey(this.stateId, expireAtMs, key), EMPTY);
   }
 
-  private async lacksPages(generation: Generation): Promise<boolean> {
+  private async lacksPages(value: PagedBody | LongString): Promise<boolean> {
+    const { source } = this.deps;
     const { stateId } = this;
-    return (
-      this.deps.source.mayHaveGaps(generationRange(stateId, generation)) ||
-      this.hasNote('generation', reclaimKey(stateId, generation))
-    );
+    const { generation } = value;
+    if (source.mayHaveGaps(generationRange(stateId, generation)))
+      for (let page = lastPageOf(value); page > 0; page--)
+        if (await source.mayBeOutdated(pageKey(stateId, generation, page))) return true;
+    return this.hasNote('generation', reclaimKey(stateId, generation));
   }
 
   /** Returns false if postings are missing. */
@@ -183,6 +194,12 @@ export class StateCopy {
   private noteKey(kind: keyof typeof NOTE_PREFIXES, name: Buffer): Buffer {
     return keyInState(this.stateId, Buffer.concat([Buffer.from(NOTE_PREFIXES[kind]), name]));
   }
+}
+
+function lastPageOf(value: PagedBody | LongString): number {
+  return value.form === 'chunks'
+    ? Math.ceil(value.bytes / value.chunkBytes)
+    : value.roots.reduce((last, { nextPage }) => Math.max(last, nextPage - 1), 0);
 }
 
 /** Restarts the backfill. The new revision is beyond those of the backfill steps that are still in the log. */

@@ -147,7 +147,7 @@ function mergedParts(
   return [...before, ...clipParts(statePartsOf(engine, source), sourceRange), ...after];
 }
 
-function clipParts(parts: readonly RangeMapping[], interval: Interval): readonly RangeMapping[] {
+export function clipParts(parts: readonly RangeMapping[], interval: Interval): readonly RangeMapping[] {
   return parts
     .map((part) => ({ ...part, ...intersectIntervals(part, interval) }))
     .filter((part) => !isEmptyInterval(part));

@@ -12,15 +12,32 @@ import { catchCorruption, ignoreBadSector } from '../corruption.js';
 import { nodeFiles } from '../node-files.js';
 import type { EngineRange } from './engine.js';
 import { reindexTable } from './level-encoder.js';
-import { checkTable, type IndexEntry, listDataBlocks } from './level-format.js';
+import { filterOf } from './level-filter.js';
+import {
+  checkTable,
+  type IndexEntry,
+  listDataBlocks,
+  readFilterBlock,
+  scanDataBlocks,
+} from './level-format.js';
 import { type Manifest, rewriteManifest, type TableInfo, userKey } from './level-manifest.js';
 import { keyAfter } from './rows.js';
+
+export interface Gap extends EngineRange {
+  /** The Bloom filter of the lost keys, if it is intact. */
+  readonly filter?: Buffer | undefined;
+}
+
+/** What the MANIFEST says about a table. Without a MANIFEST, only the size is known. */
+type TableBounds = Pick<TableInfo, 'bytes'> & Partial<TableInfo>;
 
 export interface CorruptTable {
   readonly number: number;
   /** The file's name and what is wrong with it. */
   readonly reason: string;
-  readonly lost: readonly EngineRange[];
+  readonly lost: readonly Gap[];
+  /** True if the table's end is missing, and no MANIFEST says which keys it had. */
+  readonly isUnbounded?: boolean;
   readonly intactBlocks: readonly IndexEntry[];
 }
 
@@ -72,7 +89,19 @@ export async function exciseBadBlocks(manifest: Manifest, corrupt: readonly Corr
   await rewriteManifest(manifest);
 }
 
-function findProblem(bytes: Buffer, table: TableInfo): string | undefined {
+/** Removes the bad blocks of a table whose MANIFEST is lost. Returns undefined if it has none. */
+export async function exciseUnlistedTable(path: string, name: string): Promise<CorruptTable | undefined> {
+  const bytes = await readRemains(path, name);
+  const table = { bytes: bytes.length };
+  const problem = findProblem(bytes, table);
+  if (problem === undefined) return undefined;
+  const loss = assessLoss(bytes, table);
+  if (loss.intactBlocks.length === 0) await nodeFiles(path).remove(name);
+  else await nodeFiles(path).writeFileAtomic(name, reindexTable(bytes, loss.intactBlocks));
+  return { number: Number.parseInt(name, 10), reason: `${name}: ${problem}`, ...loss };
+}
+
+function findProblem(bytes: Buffer, table: TableBounds): string | undefined {
   if (bytes.length !== table.bytes) return `found ${bytes.length} of ${table.bytes} bytes`;
   try {
     return void checkTable(bytes);
@@ -81,18 +110,28 @@ function findProblem(bytes: Buffer, table: TableInfo): string | undefined {
   }
 }
 
-function assessLoss(bytes: Buffer, table: TableInfo): Pick<CorruptTable, 'lost' | 'intactBlocks'> {
-  const { smallest, largest } = table;
+function assessLoss(file: Buffer, table: TableBounds): Omit<CorruptTable, 'number' | 'reason'> {
+  const { smallest = '', largest } = table;
+  const bytes = file.subarray(0, table.bytes);
   try {
-    const blocks = listDataBlocks(bytes.subarray(0, table.bytes));
-    // The last index key may be far beyond the table's last key.
-    const lost = blocks.flatMap(({ key, isIntact }, at) =>
-      isIntact ? [] : rangeOf(blocks[at - 1]?.key ?? smallest, at === blocks.length - 1 ? largest : key),
-    );
+    const blocks = listDataBlocks(bytes);
+    const filters = readFilterBlock(bytes);
+    const lost = blocks.flatMap(({ key, handle, isIntact }, at) => {
+      if (isIntact) return [];
+      // The last index key may be far beyond the table's last key.
+      const last = at === blocks.length - 1 ? (largest ?? key) : key;
+      return {
+        ...rangeOf(blocks[at - 1]?.key ?? smallest, last),
+        filter: filters && filterOf(filters, handle),
+      };
+    });
     return { lost, intactBlocks: blocks.filter(({ isIntact }) => isIntact) };
   } catch (error) {
     catchCorruption(error);
-    return { lost: [rangeOf(smallest, largest)], intactBlocks: [] };
+    const { blocks: intactBlocks, isComplete } = scanDataBlocks(bytes);
+    if (largest === undefined) return { lost: [], intactBlocks, isUnbounded: !isComplete };
+    const last = intactBlocks.at(-1)?.key;
+    return { lost: last === largest ? [] : [rangeOf(last ?? smallest, largest)], intactBlocks };
   }
 }
 

@@ -8,7 +8,7 @@
  * those options.
  */
 import { crc32c } from '@node-rs/crc32';
-import { CorruptionError } from '../corruption.js';
+import { CorruptionError, catchCorruption } from '../corruption.js';
 import { decompressSnappy } from '../snappy.js';
 
 export const LOG_BLOCK_BYTES = 32_768;
@@ -119,7 +119,10 @@ function readFragment(
  * contains embedded CRCs.
  */
 export function maskedCrc32c(bytes: Buffer): number {
-  const crc = crc32c(bytes);
+  return mask(crc32c(bytes));
+}
+
+function mask(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 
@@ -134,6 +137,9 @@ export function readBatchHeader(record: Buffer): { readonly first: number; reado
 
 export const FOOTER_BYTES = 48;
 const TRAILER_BYTES = 5;
+const SNAPPY = 1;
+/** The last byte of a filter block, which has one filter per 2^11 bytes of the table. Other blocks end in 0. */
+export const FILTER_SPAN_BITS = 11;
 export const MAGIC = Buffer.from('57fb808b247547db', 'hex');
 
 export interface BlockHandle {
@@ -165,6 +171,48 @@ export function listDataBlocks(bytes: Buffer): (IndexEntry & { readonly isIntact
   }));
 }
 
+/** Finds the data blocks without the index, up to the first bad one. `isComplete` is true if the filter follows them. */
+export function scanDataBlocks(bytes: Buffer): {
+  readonly blocks: IndexEntry[];
+  readonly isComplete: boolean;
+} {
+  const blocks: IndexEntry[] = [];
+  for (const handle of scanBlocks(bytes)) {
+    const block = verifyBlock(bytes, handle)();
+    if (block.at(-1) === FILTER_SPAN_BITS) return { blocks, isComplete: true };
+    const last = readEntries(block).at(-1);
+    if (last === undefined) break;
+    blocks.push({ key: last.key, handle });
+  }
+  return { blocks, isComplete: false };
+}
+
+/** A block ends at the first compression type that is followed by the checksum of the bytes so far. */
+function* scanBlocks(bytes: Buffer): Iterable<BlockHandle> {
+  let [offset, summedTo, crc] = [0, 0, 0];
+  for (let end = 0; end + TRAILER_BYTES <= bytes.length; end++) {
+    if (end <= offset || bytes[end]! > SNAPPY) continue;
+    crc = crc32c(bytes.subarray(summedTo, end + 1), crc);
+    summedTo = end + 1;
+    if (mask(crc) !== bytes.readUInt32LE(summedTo)) continue;
+    yield { offset, size: end - offset };
+    [offset, summedTo, crc] = [end + TRAILER_BYTES, end + TRAILER_BYTES, 0];
+  }
+}
+
+/** Returns the block with a table's Bloom filters, or undefined if it is missing or corrupt. */
+export function readFilterBlock(bytes: Buffer): Buffer | undefined {
+  try {
+    const [metaIndex] = readFooter(bytes);
+    const entry = readIndex(verifyBlock(bytes, metaIndex)).find(
+      ({ key }) => key === 'filter.leveldb.BuiltinBloomFilter2',
+    );
+    return entry && verifyBlock(bytes, entry.handle)();
+  } catch (error) {
+    return void catchCorruption(error);
+  }
+}
+
 function hasValidChecksum(bytes: Buffer, { offset, size }: BlockHandle): boolean {
   const end = offset + size;
   return maskedCrc32c(bytes.subarray(offset, end + 1)) === bytes.readUInt32LE(end + 1);
@@ -189,20 +237,31 @@ function verifyBlock(bytes: Buffer, { offset, size }: BlockHandle): () => Buffer
   if (!hasValidChecksum(bytes, { offset, size }))
     throw new CorruptionError(`checksum mismatch in the block at offset ${offset}`);
   const content = bytes.subarray(offset, end);
-  return () => (bytes[end] === 1 ? decompressSnappy(content) : content);
+  return () => (bytes[end] === SNAPPY ? decompressSnappy(content) : content);
 }
 
 function readIndex(index: () => Buffer): IndexEntry[] {
-  const block = index();
-  if (block.length < 4) throw new CorruptionError('index block is truncated');
+  return readEntries(index()).map(({ key, value }) => ({
+    key,
+    handle: readBlockHandle(new VarintReader(value)),
+  }));
+}
+
+interface BlockEntry {
+  readonly key: string;
+  readonly value: Buffer;
+}
+
+function readEntries(block: Buffer): BlockEntry[] {
+  if (block.length < 4) throw new CorruptionError('block is truncated');
   const input = new VarintReader(
     block.subarray(0, block.length - 4 - 4 * block.readUInt32LE(block.length - 4)),
   );
-  const entries: IndexEntry[] = [];
+  const entries: BlockEntry[] = [];
   for (let key = ''; !input.atEnd; ) {
-    const [sharedBytes, keyBytes] = [input.varint(), input.varint(), input.varint()];
+    const [sharedBytes, keyBytes, valueBytes] = [input.varint(), input.varint(), input.varint()];
     key = key.slice(0, sharedBytes) + input.latin1(keyBytes);
-    entries.push({ key, handle: readBlockHandle(input) });
+    entries.push({ key, value: input.raw(valueBytes) });
   }
   return entries;
 }
@@ -234,6 +293,11 @@ export class VarintReader {
   skip(count: number): void {
     this.position += count;
     if (this.position > this.bytes.length) throw new CorruptionError('unexpected end of data');
+  }
+
+  raw(length: number): Buffer {
+    this.skip(length);
+    return this.bytes.subarray(this.position - length, this.position);
   }
 
   skipBytes(): void {

@@ -7,13 +7,15 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { catchCorruption } from '../corruption.js';
-import type { Engine, EngineRange } from './engine.js';
+import type { Engine } from './engine.js';
 import { filterTableFiles, listFileNames, parseLogNumber } from './level-check.js';
 import { openLevelEngine } from './level-engine.js';
 import {
   type CorruptTable,
   exciseBadBlocks,
+  exciseUnlistedTable,
   findCorruptTables,
+  type Gap,
   readRemains,
   tableFileName,
 } from './level-excision.js';
@@ -27,7 +29,9 @@ const OPTIONS = { openFilesMax: 100 };
 export interface LevelRemains {
   readonly tree: Engine;
   /** The ranges in which rows may be missing or outdated. */
-  readonly lost: readonly EngineRange[];
+  readonly lost: readonly Gap[];
+  /** True if that may also apply to rows outside of these ranges. */
+  readonly hasUnknownGaps: boolean;
   /** The rows that were written after all lost ones, and so cannot be outdated. */
   readonly newer: Engine | undefined;
   readonly problems: readonly string[];
@@ -53,13 +57,20 @@ export async function openLevelRemains(
   const original = await readUsableManifest(path);
   const isRebuilt = original instanceof Error;
   const problems = await createWorkingCopy(path, copy, isRebuilt ? undefined : original);
+  const excised: CorruptTable[] = [];
   if (isRebuilt) {
     problems.push(`${original.message}; the list of tables was rebuilt, so deleted keys may reappear`);
+    // LevelDB's repair silently drops what it cannot read.
+    for (const name of filterTableFiles(await listFileNames(copy))) {
+      const table = await exciseUnlistedTable(copy, name);
+      if (table !== undefined) excised.push(table);
+    }
     await ClassicLevel.repair(copy);
   }
   const manifest = await readManifest(copy);
   const corrupt = await findCorruptTables(manifest, onRead);
-  const lost = corrupt.flatMap(({ lost }) => lost);
+  const all = excised.concat(corrupt);
+  const lost = all.flatMap(({ lost }) => lost);
   let newer: Engine | undefined;
   if (lost.length > 0 && !isRebuilt) {
     await createWorkingCopy(path, join(scratch, 'newer'), withNewerTables(original, corrupt));
@@ -68,7 +79,14 @@ export async function openLevelRemains(
   await exciseBadBlocks(manifest, corrupt);
   if (isRebuilt) await mergeTables(copy);
   const tree = await openLevelEngine(copy, OPTIONS);
-  return { tree, lost, newer, problems: problems.concat(corrupt.map(({ reason }) => join(path, reason))) };
+  const hasUnknownGaps = all.some(({ isUnbounded }) => isUnbounded);
+  return {
+    tree,
+    lost,
+    hasUnknownGaps,
+    newer,
+    problems: problems.concat(all.map(({ reason }) => join(path, reason))),
+  };
 }
 
 /** A truncated MANIFEST looks valid, but names a log that a later one has replaced. */

@@ -6,7 +6,14 @@
 import { copyIfSmallSlice, fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import { fromKeyName, hashPosition, type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
 import type { BytesRecord, CollectionRecord, KeyRecord, RowsRecord, StringRecord } from '../../model/txn.js';
-import { bodyBytes, fieldExpiryOf, type Generation, PAGED_BYTES } from '../../model/value-body.js';
+import {
+  bodyBytes,
+  fieldExpiryOf,
+  type Generation,
+  type LongString,
+  PAGED_BYTES,
+  type PagedBody,
+} from '../../model/value-body.js';
 
 /**
  * Each new version of a key gets a new `CachedRecord`. Only derived and bookkeeping fields are updated in
@@ -213,8 +220,12 @@ function valueBytes(record: CompactRecord | undefined): number {
  * undefined if the record has no pages.
  */
 export function generationOf(record: CompactRecord | undefined): Generation | undefined {
+  return pagedValueOf(record)?.generation;
+}
+
+export function pagedValueOf(record: CompactRecord | undefined): PagedBody | LongString | undefined {
   if (record === undefined || typeof record === 'string' || record.kind === 'text') return undefined;
-  if (record.kind === 'string') return Buffer.isBuffer(record.value) ? undefined : record.value.generation;
-  if ('bytes' in record) return typeof record.bytes === 'string' ? undefined : record.bytes.generation;
-  return record.body.form === 'paged' ? record.body.generation : undefined;
+  if (record.kind === 'string') return Buffer.isBuffer(record.value) ? undefined : record.value;
+  if ('bytes' in record) return typeof record.bytes === 'string' ? undefined : record.bytes;
+  return record.body.form === 'paged' ? record.body : undefined;
 }
