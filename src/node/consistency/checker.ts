@@ -20,6 +20,7 @@ import type { NodeId, StreamKind } from '../../rpc/transport/transport.js';
 import { formatInterval } from '../../slot/model/position.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
+import { AppliedProbe } from './applied-probe.js';
 import type { CheckerDeps } from './deps.js';
 import type { RangeDigest } from './digest.js';
 import { Findings, toMismatch } from './findings.js';
@@ -50,6 +51,7 @@ export class ConsistencyChecker {
   readonly stats = { passes: 0, mismatches: 0 };
   private readonly findings: Findings;
   private readonly schedule: Schedule;
+  private readonly probe = new AppliedProbe((to, request) => this.send(nodeIdOf(to), 'request', request));
   /** The step in progress, by group id. */
   private readonly rounds = new Map<number, Round>();
 
@@ -62,6 +64,11 @@ export class ConsistencyChecker {
   /** The mismatches in this node's slots that no later clean pass has cleared. */
   get mismatches(): readonly Mismatch[] {
     return this.findings.mismatches;
+  }
+
+  /** See `AppliedProbe.poll`. Nodes of an earlier release cannot be asked. */
+  haveFollowersApplied(slot: NodeSlot): boolean {
+    return this.deps.node.topology().featureLevel < CONSISTENCY_CHECK_LEVEL || this.probe.poll(slot);
   }
 
   start(): void {
@@ -114,6 +121,7 @@ export class ConsistencyChecker {
       if (slot?.descriptor.memberId !== memberId || this.findings.isQuarantined(slot)) sendReply(ABSENT);
       else this.digests.request(slot, message, sendReply);
     } else if (message.kind === 'digestReply') {
+      if (slot && message.result.kind !== 'absent') this.probe.onReply(slot, message.memberId, index);
       const round = this.rounds.get(groupId);
       if (round?.entry.index === index && round.entry.term === term)
         round.add(message.memberId, message.result);

@@ -12,6 +12,7 @@ import type { Env } from '../../runtime/env.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import type { ViewableEngine } from '../../storage/engine/read-view.js';
 import type { NodeSettings } from '../config/settings.js';
+import type { ConsistencyChecker } from '../consistency/checker.js';
 import type { Forwarder } from '../routing/forwarder.js';
 import type { LeaderCache } from '../routing/leader-cache.js';
 import { SplitMergeScheduler } from '../splits/split-merge-scheduler.js';
@@ -28,6 +29,7 @@ export interface GroupMaintenanceDeps {
     readonly settings: NodeSettings;
     readonly engine: ViewableEngine;
     readonly checkpointer: Checkpointer;
+    readonly checker: Pick<ConsistencyChecker, 'haveFollowersApplied'>;
     publishedTopology(): TopologyView;
     members(groupId: number): readonly number[];
   };
@@ -62,6 +64,7 @@ export class GroupMaintenance {
       ...{ env, replicas, engine: node.engine, checkpointer: node.checkpointer },
       topology: () => node.publishedTopology(),
       aliveMs,
+      haveFollowersApplied: (slot) => node.checker.haveFollowersApplied(slot),
     });
     this.unsafeRecovery = new UnsafeRecovery({ env, replicas, topology: () => node.publishedTopology() });
   }

@@ -103,6 +103,7 @@ export async function runMerge(
   source: NodeSlot,
   leading: LeadershipGuard,
   clock: LivenessClock,
+  haveFollowersApplied: (slot: NodeSlot) => boolean,
 ): Promise<void> {
   const both = [slot, source];
   const [targetRecords, sourceRecords] = [slot.state.ownership, source.state.ownership];
@@ -119,8 +120,12 @@ export async function runMerge(
     for (const { splitMerge } of both) splitMerge.pauseWrites();
     // First apply the entries of any previous leader, which may have completed the merge.
     if (!(await leading.waitUntil(areFullyApplied, WRITE_HOLD_MS_MAX)) || !areMergeable(slot, source)) return;
+    // A source replica that is stuck at a corrupt value would take the target's replica on its node with it.
     const canStart = (): boolean =>
-      areFullyApplied() && areFullyReplicated() && canMerge(slot, source, clock);
+      areFullyApplied() &&
+      areFullyReplicated() &&
+      canMerge(slot, source, clock) &&
+      haveFollowersApplied(source);
     if (targetRecords.expectedSource === undefined) {
       if (!(await leading.waitUntil(canStart, WRITE_HOLD_MS_MAX))) return;
       if (!slot.splitMerge.propose({ kind: 'expectMerge', groupId })) return;

@@ -20,6 +20,7 @@ export interface SplitMergeSchedulerDeps extends SplitDeps {
   topology(): Pick<TopologyView, 'changingGroupIds' | 'plannedSplit' | 'plannedMerge'>;
   /** A member counts as live if it has replied within this time. */
   readonly aliveMs: number;
+  readonly haveFollowersApplied: (slot: NodeSlot) => boolean;
 }
 
 const CHECK_INTERVAL_MS = 200;
@@ -81,7 +82,7 @@ export class SplitMergeScheduler {
           'merge',
           [target, source],
           () => isMerged(target, source),
-          (leading) => runMerge(target, source, leading, clock),
+          (leading) => runMerge(target, source, leading, clock, this.deps.haveFollowersApplied),
         );
     } else if (slot === source && target.leaderNodeId !== 0 && this.canStart(source)) {
       this.backOff([source], BACKOFF_MS_MAX);
