@@ -20,6 +20,7 @@ import { type Random, seededRandom } from '../../runtime/random.js';
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';
 import { changesInterval, type EvictCommand, type InternalCommand } from '../model/internal-commands.js';
+import { SALVAGE_RECORD } from '../model/internal-records.js';
 import { fromKeyName, toKeyName } from '../model/key-encoding.js';
 import { argumentCountOf, type CommandEntry, decodeEntry } from '../model/log-entry.js';
 import { type LoopControl, StallAnnouncer } from '../model/long-running-commands.js';
@@ -206,19 +207,23 @@ export class EntryExecution<R> {
   }
 
   /**
-   * The command's client must still be waiting, so that no acknowledged write is dropped. It must also concern only
-   * one key, so that a replay of the log on intact data differs in no other key.
+   * Skips a command or a whole transaction. Its client must still be waiting, so that no acknowledged write is dropped.
+   * If it concerns several keys, a replay on intact data would differ in intact keys, so backups must not use the log.
    */
   private trySkipCommand(): boolean {
     const { stateMachine, pipelinedReplies } = this;
+    const { corruptReply } = stateMachine;
     const body = this.entry.bodies[this.bodyIndex];
-    if (this.hooks === undefined || body?.kind !== 'pipelined' || pipelinedReplies === undefined)
-      return false;
-    const argv = body.commands[this.commandIndex]!;
-    const hasOneKey =
-      stateMachine.keys(argv).length === 1 && stateMachine.undeclaredKeys?.(argv) === undefined;
-    if (!hasOneKey || stateMachine.corruptReply === undefined) return false;
-    pipelinedReplies[this.commandIndex++] = stateMachine.corruptReply;
+    if (this.hooks === undefined || corruptReply === undefined) return false;
+    let hasOneKey = false;
+    if (body?.kind === 'atomic') this.finishBody(body.commands.map(() => corruptReply));
+    else if (body?.kind === 'pipelined' && pipelinedReplies !== undefined) {
+      const argv = body.commands[this.commandIndex]!;
+      hasOneKey = stateMachine.keys(argv).length === 1 && stateMachine.undeclaredKeys?.(argv) === undefined;
+      pipelinedReplies[this.commandIndex++] = corruptReply;
+    } else return false;
+    if (!hasOneKey)
+      this.state.internal.publish(new Map([[SALVAGE_RECORD, Buffer.from(String(this.entry.timeMs))]]));
     this.hasSkippedCommand = true;
     return true;
   }
@@ -350,6 +355,10 @@ export class EntryExecution<R> {
         index: this.index,
         group: this.bodyIndex,
       });
+    this.finishBody(replies);
+  }
+
+  private finishBody(replies: R[]): void {
     this.replies[this.bodyIndex] = replies;
     this.commandsBefore += replies.length;
     this.bodyIndex++;

@@ -11,7 +11,7 @@ import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { readAllRows } from '../../storage/engine/rows.js';
 import { internalKey, internalRange, parseInternalKey } from './key-encoding.js';
 
-/** The Unix time in milliseconds, as text, at which `talus salvage` last left out some of the slot's data. */
+/** The Unix time in milliseconds, as text, at which `talus salvage` or a skipped write last made the state depart from its log. */
 export const SALVAGE_RECORD = 'salvaged';
 
 /** New values by name. An undefined value means that the record was deleted. */

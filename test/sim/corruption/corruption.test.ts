@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../src/runtime/random.js';
+import { SALVAGE_RECORD } from '../../../src/slot/model/internal-records.js';
 import { PAGE_AREA } from '../../../src/slot/model/page-keys.js';
 import { SimTarget } from '../everything-scenario.js';
 import type { Scenario } from '../scenario.js';
@@ -213,3 +214,37 @@ test('a slot is repaired from its leader when both followers cannot apply a writ
     await run.assertRepaired();
     assert.deepEqual(await call('GET first'), [`${VALUE}x`]);
   }));
+
+for (const commands of [
+  [`EVAL return(redis.call('HGET','document','body')) 1 other`],
+  ['COPY document copy'],
+  ['MULTI', 'SET second new', 'HSET document a 1', 'EXEC'],
+])
+  test(`${commands.at(-1)!.split(' ')[0]} fails alone at a bad block in the only copy, and backups are told`, () =>
+    inCluster(SINGLE, async (sim, run, call) => {
+      const [machine, groupId] = [sim.machines[0]!, sim.groupIds()[0]!];
+      await call(`HSET document ${HASH}`);
+      await run.corruptValue(machine, groupId, 'flip', 'document');
+      await run.restart(machine);
+      await call('DBSIZE');
+      await sim.scheduler.runUntil(sim.scheduler.nowUs + 2_000_000);
+      const slot = machine.node!.replicas.get(groupId)!;
+      slot.unreadable.clear();
+      await call(...commands);
+      assert.deepEqual(await call('SET a 1', 'GET second'), ['OK', VALUE]);
+      assert.ok(slot.state.internal.get(SALVAGE_RECORD));
+    }));
+
+for (const role of ['leader', 'follower'])
+  test(`a merge waits for the repair of a source ${role} that cannot apply a write`, () =>
+    inCluster({ machines: 2, replicas: 2, slots: 2 }, async (sim, run, call) => {
+      await call(`SET doc{a} ${VALUE}`);
+      await run.registers.fill();
+      const groupId = sim.groupIds()[1]!;
+      const victim = sim.machines.find(({ node }) => node!.replicas.get(groupId)!.raft.kind === role)!;
+      await run.corruptValue(victim, groupId, 'flip', 'doc{a}');
+      void send(sim, 1, ['APPEND', 'doc{a}', 'x']);
+      await settle(sim, new SimTarget(sim, undefined).merge('default', 0));
+      await sim.wait('the merge', 100_000, () => sim.groupIds().length === 1);
+      await run.assertRepaired();
+    }));
