@@ -59,6 +59,12 @@ before(async () => {
   await talus('slot', 'split', 'default', '0', '--at', '8000', '--wait');
   await talus('compact');
   await Promise.all(STRINGS.map((key) => client.query('APPEND', key, '!')));
+  await client.query(
+    'EVAL',
+    "return redis.call('SET', KEYS[1], redis.call('STRLEN', 's77'))",
+    '1',
+    '{s77}length',
+  );
   await cluster.kill('node-1');
   await stop();
   environment.TALUS_CHECKPOINT_INTERVAL_MS = '1000';
@@ -123,6 +129,7 @@ test('split slots are found without the rows of the node, and pending writes to 
   flipValue(directory, TABLES, 's77');
   const { kept, suspect, unassigned } = await salvageAndStart();
   assert.ok(kept > KEYS - 100, `${kept} keys kept`);
+  assert.ok(suspect.includes('{s77}length'));
   assert.ok(suspect.includes('s77') && suspect.length < 100);
   assert.deepEqual(unassigned, []);
 });
@@ -180,6 +187,28 @@ test('a slot keeps the keys of both halves if the engine has forgotten their mer
   flipValue(directory, LOGS, 'cut');
   const { slots, suspect, unassigned } = await salvageAndStart();
   assert.deepEqual([slots.some(hasLosses), suspect, unassigned], [true, [], []]);
+  assert.match(slots.flatMap(({ problems }) => problems).join(), /range (0-7999|8000-16383) may be outdated/);
   assert.equal(await client.query('EXISTS', 'late'), 1);
   for (const key of LISTS) assert.equal(await client.query('LINDEX', key, '199'), 'item199');
 });
+
+for (const [change, args] of [
+  ['split', ['--at', '6000']],
+  ['merge', []],
+] as const)
+  test(`all keys are reachable if the engine has forgotten a split and a ${change} of the new slot`, async () => {
+    await start();
+    await save(RECENT);
+    await save(['cut']);
+    await talus('slot', 'split', 'default', '0', '--at', '4000', '--wait');
+    await talus('slot', change, 'default', '2', ...args, '--wait');
+    if (change === 'merge') await waitUntil(hasTombstone, WAIT_MS);
+    await save(['late']);
+    await stop();
+    flipValue(directory, LOGS, 'cut');
+    const { slots, lost, unassigned } = await salvageAndStart();
+    assert.deepEqual([lost, unassigned], [[], []]);
+    assert.match(slots.flatMap(({ problems }) => problems).join(), /range 4000-\d+ may be outdated/);
+    assert.equal(await client.query('EXISTS', ...STRINGS, ...LISTS), KEYS);
+    for (const key of LISTS) assert.equal(await client.query('LINDEX', key, '199'), 'item199');
+  });

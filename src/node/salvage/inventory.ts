@@ -4,6 +4,7 @@
  * to it only if there is no other possibility.
  */
 import { decodeSnapshotRecord } from '../../slot/checkpoint/state-switch.js';
+import type { RangeMapping } from '../../slot/engine/range-mapped-engine.js';
 import {
   internalKey,
   metaKey,
@@ -17,12 +18,20 @@ import {
 import {
   ALL_HASH_SLOTS,
   ALL_NAMES,
-  contains,
   formatInterval,
   type Interval,
+  intersectIntervals,
+  isEmptyInterval,
   isSameInterval,
+  joinIntervals,
 } from '../../slot/model/position.js';
-import { decodeInterval, INITIAL_INTERVAL, INTERVAL } from '../../slot/model/range-records.js';
+import {
+  decodeInterval,
+  decodeNewSlot,
+  INITIAL_INTERVAL,
+  INTERVAL,
+  NEW_SLOT,
+} from '../../slot/model/range-records.js';
 import {
   decodeDescriptor,
   incarnationOf,
@@ -62,6 +71,14 @@ export interface FoundReplica {
   state: FoundState | undefined;
 }
 
+/** The rows that a state has for an interval of its table. */
+export interface Checkpoint {
+  readonly state: FoundState;
+  readonly tableId: number;
+  readonly interval: Interval;
+  readonly parts: readonly RangeMapping[];
+}
+
 /** An operator's statement that a state holds the data of a slot. */
 export interface Assignment {
   readonly stateId: number;
@@ -74,8 +91,9 @@ export class Inventory {
   /** The state id of each replica id. */
   private readonly pointers = new Map<number, number>();
   private readonly unassigned = new Set<FoundState>();
-  /** The states that still have keys although their slots were merged away, with their table ids. */
-  private readonly absorbed = new Map<FoundState, number>();
+  /** The states that still have keys although their slots were merged away. */
+  private readonly absorbed = new Map<FoundState, FoundReplica>();
+  private readonly checkpoints: Checkpoint[] = [];
   private readonly groupIds = new Set<number>();
   lastStateId = 0;
 
@@ -117,7 +135,7 @@ export class Inventory {
       if (log.tombstone !== undefined) {
         const { groupId, tableId } = descriptor;
         if (state?.meta?.keys && view.isGroupGone(groupId) && view.tableById(tableId))
-          this.absorbed.set(state, tableId);
+          this.absorbed.set(state, { descriptor, log, state });
         continue;
       }
       this.groupIds.add(descriptor.groupId);
@@ -136,6 +154,7 @@ export class Inventory {
       const replica = replicas.find(({ state }) => state?.stateId === stateId);
       if (replica !== undefined) replica.log ??= binlog.index.replicas.get(replicaId);
     }
+    await this.addCheckpoints([...replicas, ...this.absorbed.values()], view);
     return replicas;
   }
 
@@ -144,13 +163,13 @@ export class Inventory {
     return this.groupIds.has(groupId);
   }
 
-  /** Returns the states that were merged into an interval. Those that are never taken are reported as unassigned. */
-  takeAbsorbed(tableId: number, merged: Interval): readonly FoundState[] {
-    const states = [...this.absorbed].flatMap(([state, id]) =>
-      id === tableId && state.interval && contains(merged, state.interval) ? state : [],
+  /** Returns the checkpoints that overlap an interval. Absorbed ones come last, and are unassigned until taken. */
+  takeCheckpoints(tableId: number, interval: Interval): readonly Checkpoint[] {
+    const found = this.checkpoints.filter(
+      (other) => other.tableId === tableId && !isEmptyInterval(intersectIntervals(other.interval, interval)),
     );
-    for (const state of states) this.absorbed.delete(state);
-    return states;
+    for (const { state } of found) this.absorbed.delete(state);
+    return found;
   }
 
   async describeUnassigned(replicas: readonly FoundReplica[]): Promise<readonly UnassignedState[]> {
@@ -167,6 +186,27 @@ export class Inventory {
     return this.source.problems.length === 0
       ? described
       : described.concat(await this.describeUnownedRows(replicas));
+  }
+
+  private async addCheckpoints(replicas: readonly FoundReplica[], view: TopologyView): Promise<void> {
+    for (const replica of replicas) {
+      const { state, descriptor } = replica;
+      if (state === undefined) continue;
+      const { tableId, isByRange } = descriptor;
+      const all = isByRange ? ALL_NAMES : ALL_HASH_SLOTS;
+      const hasSiblings = replicas.some(
+        (other) => other !== replica && other.state && other.descriptor.tableId === tableId,
+      );
+      const owned = state.interval ?? (hasSiblings ? intervalOf(replica, view) : all);
+      const newSlot = await this.source.get(internalKey(state.stateId, NEW_SLOT));
+      const interval = newSlot ? joinIntervals(owned, decodeNewSlot(newSlot).interval) : owned;
+      this.checkpoints.push({
+        state,
+        tableId,
+        interval,
+        parts: this.source.engine.mappingsOf(state.stateId, all),
+      });
+    }
   }
 
   private async describeUnownedRows(replicas: readonly FoundReplica[]): Promise<UnassignedState[]> {

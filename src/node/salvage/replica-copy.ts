@@ -8,9 +8,11 @@ import { stateMachine } from '../../scripting/state-machine.js';
 import { encodeSnapshotRecord } from '../../slot/checkpoint/state-switch.js';
 import { internalKey, metaKey, nodeKey } from '../../slot/model/key-encoding.js';
 import { decodeEntry } from '../../slot/model/log-entry.js';
+import { formatInterval, type Interval, isSameInterval } from '../../slot/model/position.js';
 import { decodeNewSlot, NEW_SLOT } from '../../slot/model/range-records.js';
 import { encodeDescriptor, initialConfiguration } from '../../slot/model/replica-descriptor.js';
 import { keysOfBody, type RequestBody } from '../../slot/model/request-body.js';
+import type { UndeclaredKeys } from '../../slot/model/txn.js';
 import { encodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
 import type { BinlogRemains } from '../../storage/binlog/recovery.js';
@@ -18,20 +20,18 @@ import { u32 } from '../../util/bytes.js';
 import { plural } from '../../util/plural.js';
 import type { CorruptionLog } from '../replicas/corrupt-replicas.js';
 import { desiredMemberIds } from '../topology/members.js';
-import type { TopologyView } from '../topology/topology-view.js';
 import type { FoundReplica } from './inventory.js';
-import { finishLostMerges, type MergeDeps } from './lost-merges.js';
+import { finishLostMerges, fitToTopology, type HandoverDeps } from './lost-handovers.js';
 import type { SalvageOutput } from './output.js';
 import { hasLosses, type SlotSummary } from './report.js';
 import { type CopyDeps, StateCopy } from './state-copy.js';
 
-export interface ReplicaCopyDeps extends CopyDeps, MergeDeps {
+export interface ReplicaCopyDeps extends CopyDeps, HandoverDeps {
   readonly binlog: BinlogRemains;
-  readonly view: TopologyView;
   readonly corruptionLog: CorruptionLog;
   readonly isUnsafe: boolean;
-  /** The groups that get their data when the replicas salvaged so far replay a split. */
-  readonly pendingSplits: Set<number>;
+  /** The intervals of the groups that get their data when the replicas salvaged so far replay a split. */
+  readonly pendingSplits: Map<number, Interval>;
   newStateId(): number;
 }
 
@@ -60,22 +60,24 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
   };
   const members = location ? desiredMemberIds(location.group) : descriptor.voters;
   const { meta, entries: logged, dropped } = await planResumption(deps, replica, members, summary);
-  const merge = await finishLostMerges(deps, descriptor.tableId, meta && state, logged);
-  if (merge !== undefined)
-    summary.problems.push('recent writes may be lost: the log of a slot that was merged into it is gone');
-  const entries = merge?.entries ?? logged;
-  summary.logEntries = entries.length;
   const stateId = (meta && state?.stateId) ?? deps.newStateId();
-  const copy = new StateCopy(deps, stateId, summary);
+  const handover =
+    (meta && hasLosses(summary) ? fitToTopology(deps, replica, stateId, logged) : undefined) ??
+    (await finishLostMerges(deps, { ...replica, state: meta && state }, logged));
+  for (const interval of handover?.outdated ?? []) reportOutdated(summary, interval);
+  const entries = handover?.entries ?? logged;
+  summary.logEntries = entries.length;
+  const copy = new StateCopy(deps, stateId, summary, handover);
   const pending = requestsOf(entries);
   if (meta !== undefined) {
     if (state?.isMappingLost) summary.problems.push('the record of where its keys are stored is lost');
     if (deps.source.hasUnknownGaps)
       summary.problems.push('any key may be outdated, because a table file is incomplete');
-    await copy.run(meta.keys + (merge?.addedKeys ?? 0), pending.length, merge);
-    for (const request of pending) await reportDependents(copy, request, descriptor.isByRange === true);
+    await copy.run(handover?.keys ?? meta.keys, pending.length);
   }
-  await notePendingSplits(deps, stateId, pending);
+  if (meta !== undefined || handover !== undefined)
+    await reportDependents(copy, summary, pending, descriptor.isByRange === true);
+  if (!handover?.isClipped) await notePendingSplits(deps, stateId, pending);
   for (const request of requestsOf(dropped))
     for (const key of keysOfBody(request, stateMachine)) await copy.report(key, 'suspect');
   const recorded = log && deps.corruptionLog.get(log.replicaId);
@@ -99,7 +101,7 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
 }
 
 async function planResumption(
-  { binlog, source, pendingSplits }: ReplicaCopyDeps,
+  { binlog, source, view, pendingSplits }: ReplicaCopyDeps,
   { descriptor, log, state }: FoundReplica,
   voters: readonly number[],
   summary: SlotSummary,
@@ -118,14 +120,19 @@ async function planResumption(
             log.replicaId,
             Math.max(log.compactedIndex, state?.meta?.appliedIndex ?? 0),
           );
-    if (state === undefined && pendingSplits.has(descriptor.groupId)) {
+    const inherited = pendingSplits.get(descriptor.groupId);
+    const isUnchanged = isSameInterval(inherited, view.expectedRange(descriptor.groupId) ?? inherited);
+    if (state === undefined && inherited !== undefined && isUnchanged) {
+      reportOutdated(summary, inherited);
       // A split hands its rows only to a replica that has neither a state nor a log.
       problems.push('it gets its keys when the node repeats a split; the writes since that split are lost');
       return { meta: undefined, entries: [], dropped };
     }
     // It is unknown which entries the rows reflect, and none may be applied twice.
     problems.push(
-      state === undefined ? 'its data was not found' : 'the position of its last checkpoint is lost',
+      state === undefined
+        ? 'its own checkpoint was not found'
+        : 'the position of its last checkpoint is lost',
     );
     const appliedIndex = Math.max(1, log?.lastIndex ?? 0);
     const appliedTerm = log?.termOf(appliedIndex) ?? 1;
@@ -150,28 +157,50 @@ async function notePendingSplits(
   pending: readonly RequestBody[],
 ): Promise<void> {
   const applied = await source.get(internalKey(stateId, NEW_SLOT));
-  if (applied !== undefined) pendingSplits.add(decodeNewSlot(applied).groupId);
-  for (const request of pending)
-    if (request.kind === 'step' && request.command.kind === 'split')
-      pendingSplits.add(request.command.newSlot.groupId);
+  const newSlots = pending.flatMap((request) =>
+    request.kind === 'step' && request.command.kind === 'split' ? request.command.newSlot : [],
+  );
+  if (applied !== undefined) newSlots.push(decodeNewSlot(applied));
+  for (const { groupId, interval } of newSlots) pendingSplits.set(groupId, interval);
+}
+
+function reportOutdated(summary: SlotSummary, interval: Interval): void {
+  summary.isLossCounted = false;
+  summary.problems.push(`any key in range ${formatInterval(interval)} may be outdated or missing`);
 }
 
 function requestsOf(entries: readonly BinlogEntry[]): readonly RequestBody[] {
   return entries.flatMap(({ kind, data }) => (kind === 'command' ? decodeEntry(data).bodies : []));
 }
 
-/** The node will apply the request without the lost keys, so its result may differ from the original one. */
-async function reportDependents(copy: StateCopy, request: RequestBody, isByRange: boolean): Promise<void> {
-  const groups =
-    request.kind === 'step'
-      ? [keysOfBody(request, stateMachine)]
-      : request.commands
-          .filter((argv) => !stateMachine.isBlindWrite?.(argv))
-          .map((argv) => stateMachine.keys(argv));
-  for (const keys of groups) {
+/** The node will apply the requests without the lost keys, so their results may differ from the original ones. */
+async function reportDependents(
+  copy: StateCopy,
+  summary: SlotSummary,
+  requests: readonly RequestBody[],
+  isByRange: boolean,
+): Promise<void> {
+  let hasUnknownWrites = false;
+  for (const { keys, undeclared } of requests.flatMap(accessesOf)) {
+    const mayReadLostKey = undeclared !== undefined && hasLosses(summary);
+    hasUnknownWrites ||= mayReadLostKey && undeclared === 'claimed';
     const areUnreliable = await Promise.all(keys.map((key) => copy.isUnreliable(key, isByRange)));
-    if (areUnreliable.includes(true)) for (const key of keys) await copy.report(key, 'suspect');
+    if (mayReadLostKey || areUnreliable.includes(true))
+      for (const key of keys) await copy.report(key, 'suspect');
   }
+  if (hasUnknownWrites)
+    summary.problems.push(
+      'scripts in its log run again, so any key that they write without declaring it may be wrong',
+    );
+}
+
+function accessesOf(
+  request: RequestBody,
+): readonly { keys: readonly Buffer[]; undeclared?: UndeclaredKeys | undefined }[] {
+  if (request.kind === 'step') return [{ keys: keysOfBody(request, stateMachine) }];
+  return request.commands
+    .filter((argv) => !stateMachine.isBlindWrite?.(argv))
+    .map((argv) => ({ keys: stateMachine.keys(argv), undeclared: stateMachine.undeclaredKeys?.(argv) }));
 }
 
 /** Writes the replica's log as if its state had arrived in a snapshot. Returns its new replica id. */

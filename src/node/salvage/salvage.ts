@@ -10,6 +10,7 @@ import { lockDirectory } from '../../runtime/directory-lock.js';
 import { setPrivateUmask } from '../../runtime/directory-permissions.js';
 import type { Env } from '../../runtime/env.js';
 import { nodeKey } from '../../slot/model/key-encoding.js';
+import type { Interval } from '../../slot/model/position.js';
 import { type BinlogRemains, readBinlogRemains } from '../../storage/binlog/recovery.js';
 import { SyncMarkFile } from '../../storage/binlog/sync-mark.js';
 import { openLevelEngine } from '../../storage/engine/level-engine.js';
@@ -78,7 +79,7 @@ export async function salvage(
     cleanups.push(async () => output?.close());
     if (output !== undefined) await copyTombstones(binlog, output);
     const [isUnsafe, newStateId] = [options.unsafe === true, (): number => ++inventory.lastStateId];
-    const pendingSplits = new Set<number>();
+    const pendingSplits = new Map<number, Interval>();
     const deps = {
       source,
       inventory,

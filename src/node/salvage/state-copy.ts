@@ -26,15 +26,18 @@ import {
   reclaimKey,
   reclaimRange,
 } from '../../slot/model/page-keys.js';
+import { containsKey } from '../../slot/model/position.js';
 import { decodeNumber, encodeNumber, GENERATION_OFFSET } from '../../slot/model/range-records.js';
 import { INDEX_RECORD, postingRange, userKeyOfPosting } from '../../slot/model/secondary-index.js';
 import type { LongString, PagedBody } from '../../slot/model/value-body.js';
 import { nextExpiryOf, pagedValueOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import { readFirstRows } from '../../storage/engine/rows.js';
 import { CORRUPT_VALUE } from '../../storage/values/background-reads.js';
 import { quoted } from '../../util/quote.js';
-import { type FinishedMerge, recordMerge } from './lost-merges.js';
+import { isCopiedToBothHalves } from '../splits/handover-writes.js';
+import { type Handover, recordHandover } from './lost-handovers.js';
 import type { SalvageOutput } from './output.js';
 import { hasLosses, type KeyFinding, type SalvageListener, type SlotSummary } from './report.js';
 import type { SalvageSource } from './source.js';
@@ -59,12 +62,13 @@ export class StateCopy {
     private readonly deps: CopyDeps,
     private readonly stateId: number,
     private readonly summary: SlotSummary,
+    private readonly handover: Handover | undefined,
   ) {}
 
   /** Copies all rows except the meta row. `pendingRequests` is the number of requests in the log after the state. */
-  async run(expectedKeys: number, pendingRequests: number, merge: FinishedMerge | undefined): Promise<void> {
+  async run(expectedKeys: number, pendingRequests: number): Promise<void> {
     const { source, output } = this.deps;
-    const { stateId, summary } = this;
+    const { stateId, summary, handover } = this;
     const records = { from: stateRange(stateId).from, to: recordRangeEnd(stateId) };
     await this.copyPages();
     for await (const [row, value] of source.rows(records)) await this.copyRecord(row, value);
@@ -76,9 +80,9 @@ export class StateCopy {
     if (hasGaps) summary.problems.push('a part of the list of keys is lost');
     for await (const [row] of source.rows(reclaimRange(stateId))) await output?.put(row, EMPTY);
     const internal = await this.readInternalRecords();
-    if (merge !== undefined) recordMerge(internal, merge);
+    if (handover !== undefined) recordHandover(internal, handover);
     const indexRecord = internal.get(INDEX_RECORD);
-    if (indexRecord !== undefined && (hasGaps || merge !== undefined || !(await this.copyPostings()))) {
+    if (indexRecord !== undefined && (hasGaps || handover !== undefined || !(await this.copyPostings()))) {
       summary.problems.push('the search indexes are rebuilt when the node starts');
       internal.set(INDEX_RECORD, withBackfill(indexRecord, pendingRequests));
     }
@@ -101,8 +105,9 @@ export class StateCopy {
     await this.deps.listener.onKey({ table: this.summary.table, key: quoted(key), status });
   }
 
-  /** Returns true if the key has been reported, or may be one of those that are lost with their names. */
+  /** Returns true if the key has been reported, is in an outdated interval, or may be one of those that are lost with their names. */
   async isUnreliable(key: Buffer, isByRange: boolean): Promise<boolean> {
+    if (this.handover?.outdated.some((interval) => containsKey(interval, key))) return true;
     if ((await this.hasNote('lost', key)) || (await this.hasNote('suspect', key))) return true;
     return this.deps.source.mayBeOutdated(recordKey(this.stateId, keyHashesOf(key, isByRange), key));
   }
@@ -145,7 +150,11 @@ export class StateCopy {
     const { source } = this.deps;
     const { stateId } = this;
     const { generation } = value;
-    if (source.mayHaveGaps(generationRange(stateId, generation)))
+    const range = { ...generationRange(stateId, generation), keysOnly: true } as const;
+    // The pages of a renamed value are at its old position, which may now belong to another slot.
+    if (this.handover && (await readFirstRows(source.engine, range, 1, (row) => row)).length === 0)
+      return true;
+    if (source.mayHaveGaps(range))
       for (let page = lastPageOf(value); page > 0; page--)
         if (await source.mayBeOutdated(pageKey(stateId, generation, page))) return true;
     return this.hasNote('generation', reclaimKey(stateId, generation));
@@ -166,12 +175,14 @@ export class StateCopy {
 
   private async readInternalRecords(): Promise<Map<string, Buffer>> {
     const { source } = this.deps;
-    const range = internalRange(this.stateId);
+    const ancestorId = this.handover?.ancestorId;
+    const range = internalRange(ancestorId ?? this.stateId);
     const records = new Map<string, Buffer>();
     let isComplete = !source.mayHaveGaps(range);
     for await (const [row, value] of source.rows(range)) {
       if (value === CORRUPT_VALUE) isComplete = false;
-      else records.set(parseInternalKey(row), value);
+      else if (ancestorId === undefined || isCopiedToBothHalves(parseInternalKey(row)))
+        records.set(parseInternalKey(row), value);
     }
     if (!isComplete)
       this.summary.problems.push(

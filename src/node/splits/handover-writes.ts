@@ -123,7 +123,7 @@ function deleteStateRows({ state, meta }: CheckpointedState): readonly EngineWri
  * definitions, the fence of a restore, and the offset that prevents the reuse of generation numbers (the ids under
  * which the pages of large values are stored).
  */
-function isCopiedToBothHalves(name: string): boolean {
+export function isCopiedToBothHalves(name: string): boolean {
   return isCodeRecord(name) || name === FENCE_RECORD || name === GENERATION_OFFSET || name === INDEX_RECORD;
 }
 
