@@ -46,6 +46,6 @@ function describeSlotOperation(state: State, { kind, groupId, slots, tableId }: 
   if (table === undefined) return `${kind} operation on a dropped table`;
   if (kind === 'slots') return `resize table ${table.name} to ${plural(slots!, 'slot')}`;
   const slot = table.groups.findIndex((group) => group.groupId === groupId);
-  const slotLabel = `slot ${slot} of table ${table.name}`;
+  const slotLabel = `${slot < 0 ? 'a former slot' : `slot ${slot}`} of table ${table.name}`;
   return kind === 'split' ? `split ${slotLabel}` : `merge ${slotLabel} with the next slot`;
 }
