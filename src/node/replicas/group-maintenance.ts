@@ -12,7 +12,7 @@ import type { Env } from '../../runtime/env.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import type { ViewableEngine } from '../../storage/engine/read-view.js';
 import type { NodeSettings } from '../config/settings.js';
-import type { ConsistencyChecker } from '../consistency/checker.js';
+import type { NodeSlot } from '../node-slot.js';
 import type { Forwarder } from '../routing/forwarder.js';
 import type { LeaderCache } from '../routing/leader-cache.js';
 import { SplitMergeScheduler } from '../splits/split-merge-scheduler.js';
@@ -29,7 +29,7 @@ export interface GroupMaintenanceDeps {
     readonly settings: NodeSettings;
     readonly engine: ViewableEngine;
     readonly checkpointer: Checkpointer;
-    readonly checker: Pick<ConsistencyChecker, 'haveFollowersApplied'>;
+    readonly checker: { haveFollowersApplied(slot: NodeSlot): boolean };
     publishedTopology(): TopologyView;
     members(groupId: number): readonly number[];
   };
