@@ -53,6 +53,8 @@ export const PORT_OFFSETS = {
   replica: 550,
 } as const;
 const PM_PORT_OFFSET = 600;
+/** Each node that runs the built-in PM has both of its ports. */
+const PM_HTTP_PORT_OFFSET = PM_PORT_OFFSET + 100;
 const READY_TIMEOUT_MS = 300_000;
 const STOP_TIMEOUT_MS = 30_000;
 const OUTPUT_LENGTH_MAX = 65_536;
@@ -83,10 +85,10 @@ export class TalusCluster {
   /** Chooses a directory and ports, but starts nothing. */
   static async prepare(options: ClusterOptions = {}): Promise<TalusCluster> {
     const nodes = options.nodes ?? 3;
-    const offsets = Object.values(PORT_OFFSETS).flatMap((base) =>
+    const offsets = [...Object.values(PORT_OFFSETS), PM_PORT_OFFSET, PM_HTTP_PORT_OFFSET].flatMap((base) =>
       Array.from({ length: nodes }, (_, i) => base + i),
     );
-    const port = await freePorts([...offsets, PM_PORT_OFFSET, PM_PORT_OFFSET + 1]);
+    const port = await freePorts([...new Set([...offsets, PM_PORT_OFFSET + 1])]);
     return new TalusCluster(options.directory ?? temporaryDirectory(), port, nodes, options);
   }
 
