@@ -1,7 +1,7 @@
 /** Tests on real processes that disk space is returned, by `talus compact` and by the binlog on its own. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { callOnce } from '../../testkit/resp-client.js';
@@ -97,13 +97,16 @@ test('a single node deletes its log after each checkpoint, unless backups read i
   await within('the binlog to shrink', async () => (await binlogBytes()) < 2 * MIB, WAIT_MS_MAX, 200);
 
   const store = join(cluster.directory, 'backup');
-  assert.equal((await cluster.talus('backup', store, ...token)).code, 0);
+  const backUp = async () => {
+    const { code, stdout, stderr } = await cluster.talus('backup', store, '--json', ...token);
+    assert.equal(code, 0, stderr);
+    return JSON.parse(stdout);
+  };
+  const first = await backUp();
   await load(cluster);
   assert.match((await cluster.talus('compact', ...token)).stdout, /retained for incremental backups/);
   assert.ok((await binlogBytes()) > 15 * MIB);
-  assert.equal((await cluster.talus('backup', store, ...token)).code, 0);
-  const [first, second] = readdirSync(join(store, 'runs'))
-    .sort()
-    .map((name) => JSON.parse(readFileSync(join(store, 'runs', name), 'utf8')).slots[0].states);
-  assert.deepEqual(second, first, 'the second backup needed no new snapshot');
+  const second = await backUp();
+  assert.deepEqual(second.gaps, [], 'the second backup found the whole log');
+  assert.ok(second.bytes < 1.25 * first.bytes, 'the second backup needed no new snapshot');
 });
