@@ -6,6 +6,7 @@
  * set timers directly. It uses the `Env` that it was given, so that the simulator can substitute virtual time
  * and a seeded random generator.
  */
+import { JobScheduler } from './jobs/scheduler.js';
 import type { Random } from './random.js';
 
 export interface Timer {
@@ -42,8 +43,15 @@ export interface Env {
    * in the iteration.
    */
   loopIterationMs(): number;
+  /** Divides the event loop's time between clients and background work. */
+  readonly jobs: JobScheduler;
   readonly random: Random;
   readonly log: Log;
+}
+
+/** Completes an `Env` with a scheduler that runs on its clock. */
+export function withJobs(env: Omit<Env, 'jobs'>, loopBusyMs?: () => number): Env {
+  return Object.assign(env, { jobs: new JobScheduler(env, loopBusyMs) });
 }
 
 /** A structured logger. `fields` must be plain data, and must never contain secrets or stored values. */

@@ -2,7 +2,7 @@
  * An `Env` with a virtual clock that advances only when a test requests it. Promises settle between timers.
  */
 import { setImmediate as turn } from 'node:timers/promises';
-import { type Env, silentLog } from '../../src/runtime/env.js';
+import { type Env, silentLog, withJobs } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 
 interface PendingTimer {
@@ -28,7 +28,7 @@ export class VirtualClock {
       this.queue.push(timer);
       return { cancel: () => this.remove(timer) };
     };
-    const env: Env = {
+    const env: Env = withJobs({
       monotonicMs: () => this.nowMs,
       cachedMonotonicMs: () => this.nowMs,
       wallMs: () => 1_700_000_000_000 + this.nowMs,
@@ -37,7 +37,7 @@ export class VirtualClock {
       loopIterationMs: () => 0,
       random: seededRandom(seed),
       log: silentLog,
-    };
+    });
     const crash = (): void => {
       alive = false;
     };

@@ -12,7 +12,7 @@ import { type PeerServer, startPeerServer } from '../../src/rpc/services/peer-se
 import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
 import type { TransportLimits } from '../../src/rpc/transport/limits.js';
 import type { NodeId, PeerAddress, StreamKind } from '../../src/rpc/transport/transport.js';
-import { type Env, silentLog } from '../../src/runtime/env.js';
+import { type Env, silentLog, withJobs } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { until } from '../../testkit/wait.js';
 
@@ -20,7 +20,7 @@ let seeds = 0;
 
 /** Returns an `Env` with the real clock and timers, and its own seeded random source. */
 export function loopbackEnv(): Env {
-  return {
+  return withJobs({
     monotonicMs: () => performance.now(),
     cachedMonotonicMs: () => performance.now(),
     wallMs: () => Date.now(),
@@ -32,7 +32,7 @@ export function loopbackEnv(): Env {
     loopIterationMs: () => 0,
     random: seededRandom(++seeds),
     log: silentLog,
-  };
+  });
 }
 
 export interface Received {

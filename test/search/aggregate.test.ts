@@ -1,9 +1,11 @@
 /** Tests FT.AGGREGATE, FT.CURSOR and FT.TAGVALS on a simulated cluster, and their parts on their own. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
 import { type Env, silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
 import { Budget } from '../../src/search/aggregate/budget.js';
 import { calendarTimeOf, formatTime, parseTime } from '../../src/search/aggregate/calendar.js';
 import { Cursors } from '../../src/search/aggregate/cursors.js';
@@ -34,6 +36,7 @@ function manualEnv(): Env & { nowMs: number; yields: number; readonly timers: Se
     cachedMonotonicMs: () => 0,
     wallMs: () => 0,
     loopIterationMs: () => 1000,
+    jobs: systemEnv(silentLog).jobs,
     random: seededRandom(1),
     log: silentLog,
   };

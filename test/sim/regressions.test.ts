@@ -1,7 +1,7 @@
 /** Deterministic regression tests for bugs that random simulation runs found. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Env, silentLog } from '../../src/runtime/env.js';
+import { type Env, silentLog, withJobs } from '../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { SlotClock } from '../../src/slot/model/slot-clock.js';
 import type { BinlogOptions } from '../../src/storage/binlog/binlog.js';
@@ -47,7 +47,7 @@ test('data found by recovery survives an immediate power failure, even if the ki
 
 test('slot time keeps pace with the clock, however long an entry takes and however closely entries follow', () => {
   let nowMs = 5000;
-  const env: Env = {
+  const env: Env = withJobs({
     monotonicMs: () => nowMs,
     cachedMonotonicMs: () => nowMs,
     wallMs: () => 1_000_000 + nowMs,
@@ -56,7 +56,7 @@ test('slot time keeps pace with the clock, however long an entry takes and howev
     loopIterationMs: () => 0,
     random: seededRandom(1) as Random,
     log: silentLog,
-  };
+  });
   const clock = new SlotClock(env);
   clock.becomeLeader();
   const firstMs = clock.nextStamp();

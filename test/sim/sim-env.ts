@@ -5,7 +5,9 @@
  *   until its next await, but cannot affect the simulation.
  * - Deferred calls run in FIFO order.
  */
+
 import { type Env, LOOP_BUDGET_MS, type Log, type Timer } from '../../src/runtime/env.js';
+import { JobScheduler } from '../../src/runtime/jobs/scheduler.js';
 import type { Random } from '../../src/runtime/random.js';
 import type { Owner, Scheduler } from './scheduler.js';
 
@@ -35,6 +37,8 @@ export class SimProcess implements Env, Owner {
   alive = true;
   pausedUntilUs = 0;
   pendingEvents = 0;
+  /** Code takes no virtual time, so every other process pretends that its event loop is saturated. */
+  readonly jobs: JobScheduler = new JobScheduler(this, () => (this.originMs % 2) * this.monotonicMs());
   private readonly startUs: number;
   private readonly originMs: number;
   private readonly deferred: (() => void)[] = [];

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { silentLog } from '../../src/runtime/env.js';
+import { silentLog, withJobs } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { Checkpointer, type CheckpointTarget } from '../../src/slot/checkpoint/checkpointer.js';
 import { PostingLayer } from '../../src/slot/state/index/posting-store.js';
@@ -80,7 +80,7 @@ class CheckpointerHarness {
   readonly checkpointer: Checkpointer;
 
   constructor() {
-    const env = {
+    const env = withJobs({
       monotonicMs: () => 0,
       cachedMonotonicMs: () => 0,
       wallMs: () => 0,
@@ -89,7 +89,7 @@ class CheckpointerHarness {
       loopIterationMs: () => 0,
       random: seededRandom(1),
       log: silentLog,
-    };
+    });
     const settings = { ...CHECKPOINT, checkpointBytesMax: BATCH_BYTES, slotDirtyBytesMax: SLOT_BYTES };
     this.checkpointer = new Checkpointer(env, this.engine, settings, 0, (reason) =>
       assert.fail(String(reason)),

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type Env, silentLog } from '../../src/runtime/env.js';
+import { type Env, silentLog, withJobs } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { SlotClock } from '../../src/slot/model/slot-clock.js';
 
@@ -15,7 +15,7 @@ const SLEW = 0.1;
 class FakeClocks {
   monotonic = 5000;
   wall = START_MS;
-  readonly env: Env = {
+  readonly env: Env = withJobs({
     monotonicMs: () => this.monotonic,
     cachedMonotonicMs: () => this.monotonic,
     wallMs: () => this.wall,
@@ -24,7 +24,7 @@ class FakeClocks {
     loopIterationMs: () => 0,
     random: seededRandom(1),
     log: silentLog,
-  };
+  });
 
   pass(ms: number): void {
     this.monotonic += ms;

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
-import { type Env, silentLog } from '../../src/runtime/env.js';
+import { type Env, silentLog, withJobs } from '../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import {
@@ -92,7 +92,7 @@ export class StateHarness implements CheckpointTarget {
     private readonly stateMachine: StateMachine<string> = tinyMachine,
   ) {
     this.tasks = new RandomScheduler(random);
-    this.env = {
+    this.env = withJobs({
       monotonicMs: () => 0,
       cachedMonotonicMs: () => 0,
       wallMs: () => 0,
@@ -101,7 +101,7 @@ export class StateHarness implements CheckpointTarget {
       loopIterationMs: () => 0,
       random: seededRandom(1),
       log: silentLog,
-    };
+    });
     this.engine = new MemoryEngine((_label, run) => this.tasks.schedule(run));
   }
 

@@ -1,0 +1,124 @@
+/**
+ * A background job: a coroutine that works in *steps* of about a millisecond, and awaits `yield` after each. The
+ * scheduler (`runtime/jobs/scheduler.ts`) decides when the next step starts.
+ */
+import { invariant } from '../../util/assert.js';
+
+/** The kinds of job, and the weights by which they divide the time for background work. */
+export const JOB_WEIGHTS = {
+  snapshot: 8,
+  eviction: 8,
+  expiry: 4,
+  split: 4,
+  backup: 4,
+  indexing: 4,
+  'vector-index': 4,
+  'page-gc': 2,
+  'state-gc': 2,
+  'value-gc': 2,
+  compaction: 2,
+  measurement: 1,
+  scrub: 1,
+  verify: 1,
+} as const;
+
+export type JobKind = keyof typeof JOB_WEIGHTS;
+
+export interface JobSpec {
+  readonly kind: JobKind;
+  /** What the job works on, such as `group 7`. It is shown to operators, and must not contain user data. */
+  readonly subject?: string;
+  /**
+   * How far the job has fallen behind. From 0 to 1, it takes more and more time from clients. From 1 to 2, it runs
+   * without rest, and writes are slowed down more and more.
+   */
+  readonly debt?: () => number;
+  /** An operator's limit on the bytes that all jobs of this kind `charge`. It may change at run time. */
+  readonly limit?: { readonly bytesPerSecond: number };
+  /** Checked before each step. The job is canceled once this is false, for example after a loss of leadership. */
+  readonly isNeeded?: () => boolean;
+}
+
+/** Unwinds a canceled job. */
+export class JobCanceled extends Error {
+  override readonly name = 'JobCanceled';
+}
+
+/** The queue in which a job waits for its steps. */
+export interface StepQueue {
+  owedBytes: number;
+  nextStep(job: Job): Promise<void>;
+  /** Ends the job's step, or its wait for one. */
+  release(job: Job): void;
+  remove(job: Job): void;
+}
+
+export class Job {
+  done = 0;
+  /** In the same unit as `done`, or 0 if it is unknown. */
+  total = 0;
+  private isCanceled = false;
+
+  constructor(
+    readonly spec: JobSpec,
+    private readonly queue: StepQueue,
+  ) {}
+
+  get debt(): number {
+    const debt = this.spec.debt?.() ?? 0;
+    invariant(!Number.isNaN(debt), 'the debt of a job is not a number', { kind: this.spec.kind });
+    return Math.max(0, debt);
+  }
+
+  progress(done: number, total = this.total): void {
+    this.done = done;
+    this.total = total;
+  }
+
+  /** Counts bytes against `JobSpec.limit`. */
+  charge(bytes: number): void {
+    this.queue.owedBytes += bytes;
+  }
+
+  /** Ends the step, and resolves when the next one may start. Rejects with `JobCanceled` if there is none. */
+  readonly yield = async (): Promise<void> => {
+    if (!this.isCanceled) await this.queue.nextStep(this);
+    if (this.isCanceled || this.spec.isNeeded?.() === false) throw new JobCanceled('the job was canceled');
+  };
+
+  /** Like `yield`, but first waits for something that costs this node nothing, such as the reply of a peer. */
+  async wait<T>(event: Promise<T>): Promise<T> {
+    this.endStep();
+    const result = await event;
+    await this.yield();
+    return result;
+  }
+
+  /** The job is not charged for the time from now until its next `yield`. */
+  endStep(): void {
+    this.queue.release(this);
+  }
+
+  cancel(): void {
+    this.isCanceled = true;
+    this.endStep();
+  }
+
+  end(): void {
+    this.cancel();
+    this.queue.remove(this);
+  }
+
+  /** Runs `body` as the whole job. Resolves to undefined if the job was canceled. */
+  async run<T>(body: (job: Job) => Promise<T>): Promise<T | undefined> {
+    try {
+      await this.yield();
+      return await body(this);
+    } catch (error) {
+      if (error instanceof JobCanceled) return undefined;
+      throw error;
+    } finally {
+      this.end();
+    }
+  }
+}

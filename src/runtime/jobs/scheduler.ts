@@ -1,0 +1,111 @@
+/**
+ * The scheduler for all background work of a process (`docs/internals/background-jobs.md`).
+ *
+ * Without clients, jobs run at full speed. Otherwise a feedback loop gives them the time that clients leave, and the
+ * kinds of job divide it by weight. A job in debt gets more, and debt that it cannot pay slows writes down.
+ */
+import { JOB_WEIGHTS, Job, type JobKind, type JobSpec } from './job.js';
+import { type JobClock, JobQueue, RECHECK_MS } from './job-queue.js';
+
+/** Jobs fill the event loop up to this utilization. Beyond it, requests would queue behind each other. */
+const UTILIZATION_TARGET = 0.5;
+/** The fraction of the time that jobs get however busy the node is. */
+const SHARE_MIN = 0.1;
+/** A node with fewer requests, such as those of a monitoring agent, counts as idle. */
+const IDLE_REQUESTS_PER_MS = 0.05;
+
+export interface JobStatus {
+  readonly kind: JobKind;
+  readonly subject: string;
+  readonly done: number;
+  readonly total: number;
+  readonly debt: number;
+}
+
+export class JobScheduler {
+  readonly queues = new Map<JobKind, JobQueue>();
+  /** The fraction of the time that all jobs together may use, apart from debt. At 1, they never rest. */
+  share = 1;
+  /** The largest debt of each kind, as of the last sample. */
+  private readonly debts = new Map<JobKind, number>();
+  private requests = 0;
+  private sampled = { atMs: Number.NEGATIVE_INFINITY, busyMs: 0 };
+
+  /** `loopBusyMs` returns the total time for which the event loop has been busy. */
+  constructor(
+    private readonly clock: JobClock,
+    private readonly loopBusyMs: () => number = () => 0,
+  ) {}
+
+  /** From 0 to 1: how much writes must be slowed down for the jobs to catch up. */
+  get writePressure(): number {
+    this.sample();
+    let pressure = 0;
+    for (const debt of this.debts.values()) pressure = Math.max(pressure, debt - 1);
+    return Math.min(1, pressure);
+  }
+
+  /** Must be called for the requests and log entries that the node handles on behalf of clients. */
+  onClientWork(): void {
+    this.requests++;
+  }
+
+  /** Runs a job. Resolves to undefined if it was canceled. */
+  run<T>(spec: JobSpec, body: (job: Job) => Promise<T>): Promise<T | undefined> {
+    return this.open(spec).run(body);
+  }
+
+  /** Registers a job. The caller must either `run` or `end` it. */
+  open(spec: JobSpec): Job {
+    const queue = this.queues.get(spec.kind) ?? new JobQueue(this.clock, (job) => this.shareFor(job));
+    this.queues.set(spec.kind, queue);
+    const job = new Job(spec, queue);
+    queue.jobs.add(job);
+    return job;
+  }
+
+  list(): JobStatus[] {
+    return this.jobs.map(({ spec: { kind, subject = '' }, done, total, debt }) => ({
+      kind,
+      subject,
+      done,
+      total,
+      debt,
+    }));
+  }
+
+  cancelAll(): void {
+    for (const job of this.jobs) job.cancel();
+  }
+
+  private get jobs(): Job[] {
+    return [...this.queues.values()].flatMap(({ jobs }) => [...jobs]);
+  }
+
+  private shareFor({ spec: { kind }, debt }: Job): number {
+    this.sample();
+    if (this.share === 1) return 1;
+    let weights = 0;
+    for (const [other, { isRunnable }] of this.queues) if (isRunnable) weights += JOB_WEIGHTS[other];
+    // The cube leaves clients alone while the debt is small.
+    return (this.share * JOB_WEIGHTS[kind]) / weights + Math.max(debt, this.debts.get(kind) ?? 0) ** 3;
+  }
+
+  /** Runs on demand, so that an idle scheduler needs no timer. */
+  private sample(): void {
+    const atMs = this.clock.monotonicMs();
+    const elapsedMs = atMs - this.sampled.atMs;
+    if (elapsedMs < RECHECK_MS) return;
+    const busyMs = this.loopBusyMs();
+    const spare = UTILIZATION_TARGET - (busyMs - this.sampled.busyMs) / elapsedMs;
+    const isIdle = this.requests < IDLE_REQUESTS_PER_MS * elapsedMs;
+    // The share falls faster than it rises, so that a short stall of the clients does not release the jobs.
+    const change = isIdle ? 0.1 : spare * (spare < 0 ? 2 : 0.2);
+    this.share = Math.min(1, Math.max(SHARE_MIN, this.share + (change * elapsedMs) / RECHECK_MS));
+    this.sampled = { atMs, busyMs };
+    this.requests = 0;
+    this.debts.clear();
+    for (const { spec, debt } of this.jobs)
+      this.debts.set(spec.kind, Math.max(debt, this.debts.get(spec.kind) ?? 0));
+  }
+}
