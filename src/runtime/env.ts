@@ -6,7 +6,9 @@
  * set timers directly. It uses the `Env` that it was given, so that the simulator can substitute virtual time
  * and a seeded random generator.
  */
+
 import { JobScheduler } from './jobs/scheduler.js';
+import { MemoryTree } from './memory/tree.js';
 import type { Random } from './random.js';
 
 export interface Timer {
@@ -45,13 +47,14 @@ export interface Env {
   loopIterationMs(): number;
   /** Divides the event loop's time between clients and background work. */
   readonly jobs: JobScheduler;
+  readonly memory: MemoryTree;
   readonly random: Random;
   readonly log: Log;
 }
 
-/** Completes an `Env` with a scheduler that runs on its clock. */
-export function withJobs(env: Omit<Env, 'jobs'>, loopBusyMs?: () => number): Env {
-  return Object.assign(env, { jobs: new JobScheduler(env, loopBusyMs) });
+/** Completes an `Env` with a scheduler that runs on its clock, and with empty memory accounts. */
+export function withJobs(env: Omit<Env, 'jobs' | 'memory'>, loopBusyMs?: () => number): Env {
+  return Object.assign(env, { jobs: new JobScheduler(env, loopBusyMs), memory: new MemoryTree() });
 }
 
 /** A structured logger. `fields` must be plain data, and must never contain secrets or stored values. */

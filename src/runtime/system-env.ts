@@ -50,7 +50,7 @@ function monotonicMs(): number {
 }
 
 export function systemEnv(log: Log): Env {
-  const env: Omit<Env, 'jobs'> = {
+  const env: Omit<Env, 'jobs' | 'memory'> = {
     monotonicMs,
     cachedMonotonicMs: () => (iterationStartMs === undefined ? monotonicMs() : lastReadMs + suspendedMs),
     wallMs: () => Date.now(),

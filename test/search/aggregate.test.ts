@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
 import { type Env, silentLog } from '../../src/runtime/env.js';
+import { MemoryTree } from '../../src/runtime/memory/tree.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
 import { Budget } from '../../src/search/aggregate/budget.js';
@@ -37,6 +38,7 @@ function manualEnv(): Env & { nowMs: number; yields: number; readonly timers: Se
     wallMs: () => 0,
     loopIterationMs: () => 1000,
     jobs: systemEnv(silentLog).jobs,
+    memory: new MemoryTree(),
     random: seededRandom(1),
     log: silentLog,
   };
