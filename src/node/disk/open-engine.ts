@@ -16,6 +16,7 @@ import {
 } from '../../slot/checkpoint/stored-states.js';
 import { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
 import { stateRange } from '../../slot/model/key-encoding.js';
+import { InlineReads } from '../../slot/state/pool/inline-reads.js';
 import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
 import { catchCorruption, isCorruption } from '../../storage/corruption.js';
 import { openChecksumEngine } from '../../storage/engine/checksum-engine.js';
@@ -44,13 +45,29 @@ export async function openNodeEngine(
   settings: ValueLogSettings,
   featureLevel: () => number,
   listener?: CorruptionListener,
+  inlineReads = new InlineReads({}),
 ): Promise<OpenedEngine> {
   const corruptionLog = new CorruptionLog(runtime.files);
   await corruptionLog.load();
   const { env, files } = runtime;
   const mayCreate = (): boolean => featureLevel() >= VALUE_LOG_LEVEL;
+  const readInline = <Result>(read: () => Result): Result | undefined => {
+    const startedMs = inlineReads.begin(env);
+    if (startedMs === undefined) return undefined;
+    const result = read();
+    inlineReads.end(env, startedMs);
+    return result;
+  };
   return {
-    ...(await openOrReplace(runtime, { env, files, settings, layout: ROW_LAYOUT, mayCreate, listener })),
+    ...(await openOrReplace(runtime, {
+      env,
+      files,
+      settings,
+      layout: ROW_LAYOUT,
+      mayCreate,
+      listener,
+      readInline,
+    })),
     corruptionLog,
   };
 }

@@ -1,4 +1,5 @@
 /** Opens a node's storage engine and binlog, and reconciles them after a crash or corruption. */
+
 import { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import {
   appliedIndexLookup,
@@ -6,6 +7,7 @@ import {
   maxSnapshotStateId,
   type StoredState,
 } from '../../slot/checkpoint/stored-states.js';
+import { InlineReads } from '../../slot/state/pool/inline-reads.js';
 import type { OpenedBinlog } from '../../storage/binlog/recovery.js';
 import type { NodeSettings } from '../config/settings.js';
 import type { DegradedReplicas } from '../replicas/degraded-replicas.js';
@@ -30,10 +32,16 @@ export async function openStorage(
   degraded: () => DegradedReplicas,
 ): Promise<OpenedStorage> {
   let isOpen = false;
-  const opened = await openNodeEngine(runtime, settings.valueLog, () => (isOpen ? featureLevel() : 0), {
-    onUnreadableRow: (row, error) => degraded().onUnreadableRow(row, error),
-    onRepaired: () => degraded().onRepaired(),
-  });
+  const opened = await openNodeEngine(
+    runtime,
+    settings.valueLog,
+    () => (isOpen ? featureLevel() : 0),
+    {
+      onUnreadableRow: (row, error) => degraded().onUnreadableRow(row, error),
+      onRepaired: () => degraded().onRepaired(),
+    },
+    new InlineReads(settings.slot),
+  );
   const { engine, states } = opened;
   const checkpointer = new Checkpointer(
     runtime.env,

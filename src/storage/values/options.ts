@@ -50,6 +50,8 @@ export interface ValueLogDeps {
   readonly files: Files;
   readonly settings: ValueLogSettings;
   readonly layout: RowLayout;
+  /** Runs a read that blocks the event loop, unless recent ones had to wait for the disk. */
+  readonly readInline?: <Result>(read: () => Result) => Result | undefined;
   /**
    * Returns true if the log may be created. Earlier releases cannot read it, so a node keeps all values in the
    * tree while it may still be downgraded.

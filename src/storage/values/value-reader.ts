@@ -40,7 +40,7 @@ interface BlockRead {
 
 export class ValueReader {
   constructor(
-    private readonly deps: Pick<ValueLogDeps, 'layout' | 'listener'>,
+    private readonly deps: Pick<ValueLogDeps, 'layout' | 'listener' | 'readInline'>,
     private readonly tree: Engine,
     private readonly files: ValueFiles,
   ) {}
@@ -152,8 +152,26 @@ export class ValueReader {
       reads.set(id, read);
     }
     // All reads are requested before anything is awaited, which keeps their files from being deleted.
-    await Promise.all([...reads.values()].map((read) => this.readValues(read, keys, values)));
+    const pending: Promise<void>[] = [];
+    for (const read of reads.values())
+      if (reads.size === 1 || !this.tryReadInline(read, keys, values))
+        pending.push(this.readValues(read, keys, values));
+    await Promise.all(pending);
     return values;
+  }
+
+  /** Values that are adjacent by key are scattered over the log, and a trip through the thread pool costs more than a cached read. */
+  private tryReadInline(read: BlockRead, keys: readonly Buffer[], values: Values): boolean {
+    try {
+      const block = this.deps.readInline?.(() =>
+        this.files.readBlockNow(read.pointer, read.pointer.blockBytes),
+      );
+      if (block !== undefined) copyValues(block, read, keys, values);
+      return block !== undefined;
+    } catch {
+      // The asynchronous read reports the error.
+      return false;
+    }
   }
 
   private isHeadEnough(pointer: Buffer, options: ReadOptions | undefined): boolean {
@@ -161,7 +179,7 @@ export class ValueReader {
   }
 
   private async readValues(read: BlockRead, keys: readonly Buffer[], values: Values): Promise<void> {
-    const { pointer, positions, indexes } = read;
+    const { pointer, positions } = read;
     let block: Block;
     try {
       block = await this.files.readBlock(pointer, pointer.blockBytes);
@@ -170,16 +188,25 @@ export class ValueReader {
       for (const position of positions) this.deps.listener?.onUnreadableRow(keys[position]!, corruption);
       throw corruption;
     }
-    block.values(indexes).forEach((value, at) => {
-      const position = positions[at]!;
-      if (!block.hasKeyAt(indexes[at]!, keys[position]!))
-        throw corruptBlock(
-          pointer,
-          'the value log is corrupt; the value stored here belongs to a different key than the one requested',
-        );
-      values[position] = value;
-    });
+    copyValues(block, read, keys, values);
   }
+}
+
+function copyValues(
+  block: Block,
+  { pointer, positions, indexes }: BlockRead,
+  keys: readonly Buffer[],
+  values: Values,
+): void {
+  block.values(indexes).forEach((value, at) => {
+    const position = positions[at]!;
+    if (!block.hasKeyAt(indexes[at]!, keys[position]!))
+      throw corruptBlock(
+        pointer,
+        'the value log is corrupt; the value stored here belongs to a different key than the one requested',
+      );
+    values[position] = value;
+  });
 }
 
 export async function readOneStep(tree: Engine, range: EngineRange, count: number): Promise<readonly Row[]> {

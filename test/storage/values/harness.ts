@@ -57,6 +57,7 @@ export class ValueLogDisk {
   /** Runs the I/O operations of both the files and the tree. */
   schedule: Schedule = inMicrotask;
   mayCreate = true;
+  readsInline = false;
   /** The keys that the value log has reported as unreadable since it was last repaired. */
   readonly unreadable = new Set<string>();
   /**
@@ -95,6 +96,7 @@ export class ValueLogDisk {
       layout,
       mayCreate,
       listener,
+      readInline: (read) => (this.readsInline ? read() : undefined),
     });
   }
 

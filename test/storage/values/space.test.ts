@@ -162,6 +162,19 @@ test('a scan of keys or heads does not read the log', async () => {
   assert.equal((await readAllRows(engine, { ...DATA_ROWS, keysOnly: true })).length, ROWS);
 });
 
+test('a scan reads inline while that is allowed, and still reports a corrupt block', async () => {
+  const { disk, engine } = await loaded();
+  const expected = await readModel(engine);
+  let poolReads = 0;
+  disk.files.fault = () => void poolReads++;
+  disk.readsInline = true;
+  assert.deepEqual(await readModel(engine), expected);
+  assert.ok(poolReads < ROWS / 100, `${poolReads} reads in the thread pool`);
+  disk.files.content.get(disk.logPaths[0]!)![20]! ^= 1;
+  await assert.rejects(readModel(engine), /checksum mismatch/);
+  assert.ok(disk.unreadable.size > 0);
+});
+
 test('a scan reads only the values whose head is not enough', async () => {
   const { disk, engine } = await loaded();
   const full = await readAllRows(engine, DATA_ROWS);
