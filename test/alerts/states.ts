@@ -30,9 +30,9 @@ export const STATES = {
   'PM down': { warning: PM_DOWN },
   'diverged without a majority': {
     critical: ['TalusDivergenceUnresolved'],
-    warning: [...PM_DOWN, 'TalusPeersUnreachable', 'TalusReplicasDiverged'],
+    warning: [...PM_DOWN, 'TalusPeersUnreachable', 'TalusReplicasDiverged', 'TalusReplicationLag'],
   },
-  'replica not rebuilt': { warning: [...PM_DOWN, 'TalusReplicaDamaged'] },
+  'replica not rebuilt': { warning: [...PM_DOWN, 'TalusReplicaDamaged', 'TalusReplicationLag'] },
   'slow commands': { warning: ['TalusSlow'] },
   'checkpoints behind': { warning: ['TalusWriteBackpressure'] },
   'never backed up': { warning: ['TalusNoBackup'] },

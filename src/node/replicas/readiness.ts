@@ -144,7 +144,8 @@ export class Readiness {
     let hasLocalGroup = false;
     for (const { group } of this.localGroups(view)) {
       if (this.hasReachableLeader(group.groupId)) return true;
-      hasLocalGroup = true;
+      // A quarantined replica no longer hears from its leader.
+      hasLocalGroup ||= !this.hasBeenReady || this.deps.replicas.get(group.groupId) !== undefined;
     }
     return !hasLocalGroup && this.knowsAnyRemoteLeader(view);
   }
