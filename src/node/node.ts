@@ -159,7 +159,8 @@ export class Node implements SessionDeps {
     this.pubsub = new PubSub(env, peerSender, this, view.settings);
     this.sizeLimits = new SizeLimits(env, this, peerSender);
     this.indexMaintenance = new IndexMaintenance(env);
-    const checkerDeps = { env, engine, replicas, transport: peerSender, node: this, fatal: runtime.fatal };
+    const { files, fatal } = runtime;
+    const checkerDeps = { env, files, engine, replicas, transport: peerSender, node: this, fatal };
     this.checker = new ConsistencyChecker(checkerDeps);
     replicas.digests = this.checker.digests;
     this.clusterClock = ClusterClock.create(env, this, peerSender);
@@ -361,7 +362,8 @@ export class Node implements SessionDeps {
     this.diskWatch.close();
     this.nodeHeartbeat.close();
     this.membershipReconciler.close();
-    for (const part of [this.distTxns, this.checker, this.pubsub, this.sizeLimits]) part.close();
+    for (const part of [this.distTxns, this.pubsub, this.sizeLimits]) part.close();
+    await this.checker.close();
     this.indexMaintenance.close();
     this.binlog.stopWaiting();
     this.engine.stopWaiting?.();

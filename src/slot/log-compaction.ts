@@ -42,6 +42,8 @@ export interface RetentionNeed {
  * share.
  */
 export class LogRetention {
+  /** The total size of the entries that this object has seen. */
+  appendedBytes = 0;
   private compactedIndex: number;
   private readonly spans: Span[] = [];
   private readonly spanBytesMin: number;
@@ -68,6 +70,7 @@ export class LogRetention {
   }
 
   onAppended(index: number, bytes: number): void {
+    this.appendedBytes += bytes;
     this.openSpanBytes += bytes + ENTRY_OVERHEAD_BYTES;
     if (this.openSpanBytes < this.spanBytesMin) return;
     this.spans.push({ index, bytes: this.openSpanBytes });

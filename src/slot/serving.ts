@@ -44,7 +44,7 @@ export class Serving<R> implements ApplyListener<R> {
     this.requests = this.admission.requests;
     this.acks = new AckWaiters(raft, slot.descriptor.isAsync === true, settings.outstandingRequestsMax);
     this.proposals = new Proposals(slot, this.requests);
-    this.activeExpiry = new ActiveExpiry(state, clock, this.proposals, slot, slot.shared.expiryPacer);
+    this.activeExpiry = new ActiveExpiry(state, clock, this.proposals, slot);
     this.clockCorrection = new ClockCorrection(slot, this.proposals, this.admission);
   }
 

@@ -21,7 +21,6 @@ import type { Notice } from './model/txn.js';
 import type { RequestSettings } from './requests/served-slot.js';
 import type { SlotSnapshots } from './snapshot/install.js';
 import type { Invalidation } from './state/client-tracking.js';
-import type { ExpiryPacer } from './state/expiry/active-expiry.js';
 import type { PoolStats } from './state/pool/pool-stats.js';
 import type { SharedPool } from './state/pool/shared-pool.js';
 
@@ -76,7 +75,8 @@ export interface SharedSlotResources {
   /** Number of slots that share the node's limits. */
   readonly slotCount: number;
   readonly pool: SharedPool;
-  readonly expiryPacer: ExpiryPacer;
+  /** If false (`DEBUG SET-ACTIVE-EXPIRE`), expired keys are removed only by writes to their slot, or on access. */
+  readonly isActiveExpiryEnabled: boolean;
   readonly stats: PoolStats;
 }
 

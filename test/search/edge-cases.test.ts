@@ -27,7 +27,7 @@ test('a search in a pipeline sees the writes before it, and none after it', () =
 test('a search does not match expired keys or fields that active expiry has not removed', () =>
   onOneNode(1, async (workload) => {
     await workload.run(CREATE, words('HSET a color red title one'), words('HSET b color red title two'));
-    workload.sim.machines[0]!.node!.replicas.expiryPacer.isEnabled = false;
+    workload.sim.machines[0]!.node!.replicas.isActiveExpiryEnabled = false;
     await workload.run(words('HPEXPIRE a 20 FIELDS 1 color'));
     await workload.pass(50);
     assert.deepEqual(await workload.run(count('@color:{red}')), [[1]]);

@@ -116,7 +116,7 @@ test('with one machine down, one wrong clock of the other two does no harm', () 
 
 test('keys and fields that expired but were not removed yet stay expired when time is set back', () =>
   withClocks({ offsetMs: 2 * HOUR_MS }, async (cluster) => {
-    for (const { node } of cluster.sim.machines) node!.replicas.expiryPacer.isEnabled = false;
+    for (const { node } of cluster.sim.machines) node!.replicas.isActiveExpiryEnabled = false;
     const keys = Array.from({ length: 60 }, (_, at) => `key${at}`);
     const fields = Array.from({ length: 1100 }, (_, at) => `f${at}`);
     await cluster.execute(

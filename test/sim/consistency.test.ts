@@ -198,6 +198,50 @@ test('verify names an outvoted leader, and completes the slot at its successor',
     assert.deepEqual([rows, slotsDone, done], [KEYS, 1, true]);
   }));
 
+test('a mismatch without a majority is resolved even if the election overtakes the finding of the outvoted leader', () =>
+  inCluster(ON_REQUEST, 1, async (sim) => {
+    const victim = machineThat(sim, 'leader');
+    const [witness, absent] = [0, 1].map((nth) => machineThat(sim, 'follower', nth));
+    await corrupt(sim, victim, 'wrong');
+    sim.stopMachine(absent!, 'kill');
+    await verify(sim);
+    await idle(sim, 100);
+    const { checker } = witness!.node!;
+    assert.equal(checker.mismatches[0]?.hasMajority, false);
+    absent!.boot();
+    await sim.wait('equal logs', WAIT_MS, () => absent!.node !== undefined && sim.hasConverged());
+    const receiver = checker as unknown as { handle(from: number, message: { kind: string }): void };
+    const handle = receiver.handle.bind(checker);
+    const delayed: (() => void)[] = [];
+    receiver.handle = (from, message) =>
+      message.kind === 'finding' ? void delayed.push(() => handle(from, message)) : handle(from, message);
+    const { term } = slotOn(witness!).raft;
+    const request = { groupId: slotOn(victim).descriptor.groupId, keysOf: '0-16383', pass: NEW_PASS };
+    await settle(sim, victim.node!.checker.continuePass(request));
+    await sim.wait('the election', WAIT_MS, () => slotOn(witness!).raft.term > term && delayed.length > 0);
+    delayed[0]!();
+    assert.equal(checker.mismatches[0]?.hasMajority, true);
+  }));
+
+test('a pass resumes after a restart of all nodes, under another leader', () =>
+  inCluster({ bytesPerSecond: 250, intervalMs: 500, stepBytes: 250 }, 1, async (sim) => {
+    const leader = machineThat(sim, 'leader');
+    const { lastIndex } = slotOn(leader).status;
+    // Each step checks one key.
+    await sim.wait(
+      'most of a pass',
+      10 * WAIT_MS,
+      () => slotOn(leader).status.lastIndex >= lastIndex + KEYS - 5,
+    );
+    assert.equal(total(sim, 'passes'), 0);
+    const hashed = leader.node!.checker.digests.bytes;
+    const others = sim.machines.filter((machine) => machine !== leader);
+    for (const machine of sim.machines) sim.stopMachine(machine, 'kill');
+    for (const machine of others) machine.boot();
+    await sim.wait('the end of the pass', 10 * WAIT_MS, () => total(sim, 'passes') === 1);
+    for (const { node } of others) assert.ok(node!.checker.digests.bytes < 0.7 * hashed);
+  }));
+
 test('verify reports a replica that is down as not compared, and a slot without a leader as stalled', () =>
   inCluster(ON_REQUEST, 1, async (sim) => {
     const [third, second] = [sim.machines[2]!, sim.machines[1]!];

@@ -26,7 +26,7 @@ const LARGE_LIMITS = {
  * Lets `count` keys expire with background removal switched off, so that all removals are caused by reads.
  */
 async function expire(cluster: ClockCluster, count: number): Promise<void> {
-  cluster.leader.node!.replicas.expiryPacer.isEnabled = false;
+  cluster.leader.node!.replicas.isActiveExpiryEnabled = false;
   const script = `for/i=1,${count}/do/redis.call('SET','key'..i,'v','PX',500)/end`.replaceAll('/', '\t');
   assert.deepEqual(await cluster.execute(`EVAL ${script} 0`), [null]);
   await cluster.advance(600);
@@ -53,7 +53,7 @@ test('no read of the whole keyspace waits for a backlog of expired keys, or work
     }
     assert.ok(entriesLogged(cluster.sim) - before <= 5);
     assert.ok(storedKeys(cluster) > 1);
-    cluster.leader.node!.replicas.expiryPacer.isEnabled = true;
+    cluster.leader.node!.replicas.isActiveExpiryEnabled = true;
     await cluster.sim.wait('the removal', 10_000, () => storedKeys(cluster) === 1);
     assert.deepEqual(await cluster.execute('DBSIZE'), [1]);
   }));

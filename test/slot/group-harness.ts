@@ -19,7 +19,6 @@ import { Slot, type SlotSettings } from '../../src/slot/slot.js';
 import type { SlotPubSub, SlotStorage } from '../../src/slot/slot-deps.js';
 import type { SlotSnapshots } from '../../src/slot/snapshot/install.js';
 import type { SnapshotSettings } from '../../src/slot/snapshot/sender.js';
-import { ExpiryPacer } from '../../src/slot/state/expiry/active-expiry.js';
 import { emptyPoolStats } from '../../src/slot/state/pool/pool-stats.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
@@ -346,7 +345,7 @@ export class GroupHarness {
       shared: {
         slotCount: 1,
         pool: new SharedPool(settings),
-        expiryPacer: new ExpiryPacer(env),
+        isActiveExpiryEnabled: true,
         stats: emptyPoolStats(),
       },
       scheduler,

@@ -19,7 +19,7 @@ export function debugTools(node: () => Node | undefined, log: Log): NodeView['de
     },
     setActiveExpiry(isOn) {
       const loadedNode = node();
-      if (loadedNode !== undefined) loadedNode.replicas.expiryPacer.isEnabled = isOn;
+      if (loadedNode !== undefined) loadedNode.replicas.isActiveExpiryEnabled = isOn;
     },
   };
 }

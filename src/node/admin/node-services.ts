@@ -36,7 +36,7 @@ export function createNodeServices(
   node: () => Node | undefined,
   config: Readonly<Record<string, unknown>>,
   processStats: ProcessStats,
-  env: Pick<Env, 'after' | 'cachedMonotonicMs' | 'log' | 'monotonicMs' | 'wallMs'>,
+  env: Pick<Env, 'after' | 'cachedMonotonicMs' | 'jobs' | 'log' | 'monotonicMs' | 'wallMs'>,
   onSettingsChanged: (settings: LiveSettings) => void = () => {},
 ): NodeServices {
   const settings: LiveSettings = new LiveSettings(config, () => {
@@ -57,14 +57,10 @@ export function createNodeServices(
   };
   const slotCosts = new SlotCosts(settings);
   const hotKeys = new HotKeys(env, processStats, () => costs.watchersChanged());
-  const costs = new CommandCosts(
-    () => env.monotonicMs(),
-    [slotCosts, hotKeys],
-    (spec, argv, databaseId) => {
-      if (clients.monitors.isOn) clients.monitors.calledByScript(spec, argv, databaseId);
-      return commandStats.startScriptCall(spec);
-    },
-  );
+  const costs = new CommandCosts(env, [slotCosts, hotKeys], (spec, argv, databaseId) => {
+    if (clients.monitors.isOn) clients.monitors.calledByScript(spec, argv, databaseId);
+    return commandStats.startScriptCall(spec);
+  });
   clients.idleReaper.closeIdle();
   costs.watchersChanged();
   updateCallFilters();

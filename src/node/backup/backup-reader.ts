@@ -2,7 +2,7 @@
  * Serves backups from the slots that this node leads: streams a slot's state as of its latest checkpoint, and
  * the Raft log that follows the checkpoint.
  *
- * The state is sent at the rate limit for snapshots. The log is read up to the commit index, and only after
+ * The state is sent by a background job, within the rate limit for snapshots. The log is read up to the commit index, and only after
  * the node has confirmed that it is still the leader, so it contains every write that was acknowledged before
  * the read began.
  */
@@ -10,7 +10,7 @@
 import type { SnapshotPart } from '../../cluster/log-copies.js';
 import type { Reply } from '../../resp/reply.js';
 import { type LogPart, NotReadable, type SlotReader } from '../../rpc/services/backup-service.js';
-import { type Env, pause } from '../../runtime/env.js';
+import type { Env } from '../../runtime/env.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import { type Interval, isSameInterval } from '../../slot/model/position.js';
 import { encodeInterval } from '../../slot/model/range-records.js';
@@ -18,7 +18,6 @@ import { internalBatch } from '../../slot/model/request-body.js';
 import type { SlotRequest } from '../../slot/requests/request.js';
 import { RowChunker } from '../../slot/snapshot/row-stream.js';
 import { openSnapshotView, snapshotChunks } from '../../slot/snapshot/sender.js';
-import { Throttle } from '../../slot/snapshot/throttle.js';
 import { encodeMeta } from '../../slot/state/record-codec.js';
 import type { Binlog, BinlogEntry } from '../../storage/binlog/binlog.js';
 import { encodeEntries } from '../../storage/binlog/record.js';
@@ -40,18 +39,17 @@ export interface BackupReaderDeps {
   };
 }
 
+const BACKUP_JOB = { kind: 'backup', urgentAfterMs: 300_000 } as const;
 const CONFIRM_TIMEOUT_MS = 5000;
 const READ_BYTES = 1024 * 1024;
 
 export class BackupReader implements SlotReader {
   readonly transfers: SnapshotTransfers;
-  private readonly throttle: Throttle;
 
   constructor(
     private readonly node: BackupReaderDeps,
     interruptedMsMax?: number,
   ) {
-    this.throttle = new Throttle(node.router.env, node.settings.snapshot);
     this.transfers = new SnapshotTransfers(
       node.router.env,
       (groupId) => this.readState(groupId),
@@ -68,16 +66,27 @@ export class BackupReader implements SlotReader {
     const view = await openSnapshotView(engine, checkpointer, slot);
     // There is no checkpoint yet, so the log contains everything.
     if (view === undefined) return;
+    const job = router.env.jobs.open({
+      ...BACKUP_JOB,
+      subject: `group ${groupId}`,
+      limit: settings.snapshot,
+    });
+    const chunker = new RowChunker(settings.snapshot.chunkBytes);
     try {
       if (range === undefined || !isSameInterval(range, stableRangeOf(slot)))
         throw new NotReadable('elsewhere', `Raft group ${groupId} is being split or merged`);
       yield { meta: encodeMeta(view.meta), interval: encodeInterval(range) };
-      for await (const rows of snapshotChunks(view, new RowChunker(settings.snapshot.chunkBytes))) {
-        const waitMs = this.throttle.reserve(rows.length);
-        if (waitMs > 0) await pause(router.env, waitMs);
+      for await (const rows of snapshotChunks(view, chunker)) {
+        job.charge(rows.length);
+        job.progress(Math.min(chunker.rows, view.meta.keys), view.meta.keys);
+        job.endStep();
         yield { rows };
+        await job
+          .yield()
+          .catch(() => Promise.reject(new NotReadable('elsewhere', 'the node is shutting down')));
       }
     } finally {
+      job.end();
       await view.rows.close();
     }
   }

@@ -18,7 +18,7 @@ export class ClientRegistry implements ClientsView {
 
   constructor(
     /** Provides the clock for all client timestamps. */
-    readonly env: Pick<Env, 'after' | 'cachedMonotonicMs' | 'monotonicMs' | 'wallMs'>,
+    readonly env: Pick<Env, 'jobs' | 'after' | 'cachedMonotonicMs' | 'monotonicMs' | 'wallMs'>,
     settings: { readonly timeout: number },
     monitorsChanged: () => void = () => {},
   ) {

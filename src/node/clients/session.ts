@@ -113,6 +113,7 @@ export class ClientSession implements Session, RequestHandler {
     let respond = isReplyModeOn ? respondToClient : this.replies.wrap(request.spec, respondToClient);
     if (request.kind === 'rejected') return this.reject(request.spec, request.reply, respond);
     const { spec } = request;
+    this.deps.view.clients.env.jobs.onClientWork();
     this.lastCommand = spec.name;
     this.lastRequestAtMs = this.deps.view.clients.env.cachedMonotonicMs();
     let isCounted = false;

@@ -273,8 +273,8 @@ export const nodeConfigSchema = z.object({
     .describe(
       'Maximum number of snapshots that this node sends concurrently. The same limit applies separately to the snapshots that it receives.',
     ),
-  verifyBytesPerSecond: bytes(0, 48 * 1024).describe(
-    'Rate limit for the background consistency check, which compares the replicas of the slots that this node leads. 0 disables the background check. Can be changed with CONFIG SET.',
+  verifyBytesPerSecond: bytes(0, 256 * MIB).describe(
+    'Rate limit for the background consistency check, which compares the replicas of the slots that this node leads. Within this limit, the check uses the time that clients leave. 0 disables the background check. Can be changed with CONFIG SET.',
   ),
   verifyIntervalSeconds: z
     .int()
@@ -491,6 +491,7 @@ export function toNodeSettings(config: NodeConfig): NodeSettings {
       bytesPerSecond: config.verifyBytesPerSecond,
       intervalMs: config.verifyIntervalSeconds * 1000,
       stepBytes: VERIFY_STEP_BYTES,
+      idleStepBytes: 16 * VERIFY_STEP_BYTES,
     },
     checkpoint: toCheckpointSettings(config),
     valueLog: VALUE_LOG_SETTINGS,

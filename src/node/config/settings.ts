@@ -47,6 +47,8 @@ export interface VerifySettings {
    * steps.
    */
   readonly stepBytes: number;
+  /** The size of a step on a node without clients, where a log entry per small step would limit the rate. */
+  readonly idleStepBytes?: number;
 }
 
 export interface RouterSettings {

@@ -13,6 +13,7 @@
  * Limitations: if a majority holds the same wrong data, that data wins. Learners are not compared until they
  * become voters.
  */
+
 import type { Mismatch, Pass, PassRequest } from '../../cluster/consistency.js';
 import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
 import type { MemberId } from '../../raft/message.js';
@@ -24,6 +25,7 @@ import { AppliedProbe } from './applied-probe.js';
 import type { CheckerDeps } from './deps.js';
 import type { RangeDigest } from './digest.js';
 import { Findings, toMismatch } from './findings.js';
+import { CheckHistory } from './history.js';
 import { LocalDigests } from './local-digests.js';
 import {
   type CheckMessage,
@@ -50,15 +52,17 @@ export class ConsistencyChecker {
   /** Counts the passes that this node has completed as a leader, and the mismatches that it has found. */
   readonly stats = { passes: 0, mismatches: 0 };
   private readonly findings: Findings;
+  private readonly history: CheckHistory;
   private readonly schedule: Schedule;
   private readonly probe = new AppliedProbe((to, request) => this.send(nodeIdOf(to), 'request', request));
   /** The step in progress, by group id. */
   private readonly rounds = new Map<number, Round>();
 
   constructor(private readonly deps: CheckerDeps) {
-    this.digests = new LocalDigests(deps.env, deps.engine);
+    this.history = new CheckHistory(deps);
+    this.digests = new LocalDigests(deps, this.history);
     this.findings = new Findings(deps);
-    this.schedule = new Schedule(deps, (slot, pass) => this.step(slot, pass));
+    this.schedule = new Schedule(deps, this.history, (slot, pass, bytes) => this.step(slot, pass, bytes));
   }
 
   /** The mismatches in this node's slots that no later clean pass has cleared. */
@@ -72,12 +76,13 @@ export class ConsistencyChecker {
   }
 
   start(): void {
-    this.schedule.start();
+    void this.history.load().then(() => this.schedule.start());
   }
 
-  close(): void {
+  close(): Promise<void> {
     this.schedule.close();
     for (const round of this.rounds.values()) round.end();
+    return this.history.close();
   }
 
   /**
@@ -97,7 +102,7 @@ export class ConsistencyChecker {
       env.monotonicMs() < untilMs &&
       formatInterval(ownRecords.currentInterval ?? order.tableInterval) === keysOf
     ) {
-      const next = await this.step(slot, latest ?? pass);
+      const next = await this.step(slot, latest ?? pass, this.deps.node.settings.verify.stepBytes);
       if (next === undefined) break;
       latest = next;
     }
@@ -126,11 +131,10 @@ export class ConsistencyChecker {
       if (round?.entry.index === index && round.entry.term === term)
         round.add(message.memberId, message.result);
     } else if (slot?.raft.term === term) {
-      // Only the current leader's findings count. A deposed leader must not quarantine this replica, which
-      // the new leader may need for its quorum.
+      // A deposed leader must not quarantine this replica, which the new leader may need for its quorum.
       if (message.kind === 'finding') this.findings.add(slot, message.finding);
       else this.findings.clear(slot, index);
-    }
+    } else if (slot && message.kind === 'finding') this.findings.update(slot, message.finding);
   }
 
   /**
@@ -139,13 +143,12 @@ export class ConsistencyChecker {
    * pass is returned without advancing, so that the step is repeated. Returns undefined if this node cannot
    * check the slot right now.
    */
-  private async step(slot: NodeSlot, pass: Pass): Promise<Pass | undefined> {
+  private async step(slot: NodeSlot, pass: Pass, bytes: number): Promise<Pass | undefined> {
     const { groupId, memberId } = slot.descriptor;
     while (this.rounds.has(groupId)) await this.rounds.get(groupId)!.ended;
     if (!this.canCheck(slot)) return undefined;
-    const { stepBytes } = this.deps.node.settings.verify;
     const from = { row: pass.row, page: pass.page };
-    if (!slot.serving.proposals.proposeInternal({ kind: 'digest', from, bytes: stepBytes })) return undefined;
+    if (!slot.serving.proposals.proposeInternal({ kind: 'digest', from, bytes })) return undefined;
     slot.raft.flushAppends();
     slot.wake();
     const round = this.startRound(slot, pass);
@@ -244,7 +247,7 @@ export class ConsistencyChecker {
     const { voters } = slot.status.configuration;
     const isComplete = voters.every((member) => pass.checkedNodeIds.includes(nodeIdOf(member)));
     const isClean = isComplete && pass.mismatch === null;
-    this.schedule.passFinished(slot, isClean);
+    this.schedule.passFinished(slot, pass, isClean);
     if (!isClean) return;
     this.broadcast(slot, pass.startIndex, { kind: 'clean' });
     this.findings.clear(slot, pass.startIndex);

@@ -3,6 +3,7 @@
 import type { PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import type { Files } from '../../storage/files.js';
 import type { NodeSettings } from '../config/settings.js';
 import type { Replicas } from '../replicas/replicas.js';
 import type { TopologyView } from '../topology/topology-view.js';
@@ -10,6 +11,7 @@ import type { TopologyView } from '../topology/topology-view.js';
 export interface CheckerDeps {
   readonly env: Env;
   readonly engine: Engine;
+  readonly files: Files;
   readonly transport: Pick<PeerTransport, 'send'>;
   readonly replicas: Pick<Replicas, 'all' | 'get' | 'quarantine' | 'diskLow'>;
   readonly node: {

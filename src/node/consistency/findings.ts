@@ -52,6 +52,15 @@ export class Findings {
     if (!this.draining.has(slot)) this.quarantine(slot, finding).catch(this.deps.fatal);
   }
 
+  /**
+   * Replaces a finding by a later one from a deposed leader. An outvoted leader hands over at once, and the election
+   * can overtake its finding, which may be the one that resolves a mismatch without a majority.
+   */
+  update(slot: NodeSlot, finding: Finding): void {
+    const isLater = finding.index > (this.bySlot.get(slot)?.index ?? finding.index);
+    if (isLater && !finding.condemned.includes(slot.descriptor.memberId)) this.bySlot.set(slot, finding);
+  }
+
   /** Clears an earlier finding after a pass that started at `startIndex` has found all voters identical. */
   clear(slot: NodeSlot, startIndex: number): void {
     if ((this.bySlot.get(slot)?.index ?? startIndex) < startIndex) this.bySlot.delete(slot);

@@ -9,12 +9,14 @@
  * correctness: while a replica replays its log, its engine may contain pages of large values that an
  * interrupted checkpoint wrote for later entries (`slot/checkpoint/checkpoint-batch.ts`).
  */
-import type { Env } from '../../runtime/env.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { DigestCommand } from '../../slot/model/internal-commands.js';
-import type { Engine } from '../../storage/engine/engine.js';
 import type { NodeSlot } from '../node-slot.js';
+import type { CheckerDeps } from './deps.js';
 import { type DigestResult, digestRange, SKIPPED } from './digest.js';
+import type { CheckHistory } from './history.js';
+
+const DIGEST_JOB = { kind: 'digest', urgentAfterMs: 2000 } as const;
 
 type DigestCallback = (result: DigestResult) => void;
 
@@ -22,7 +24,10 @@ export class LocalDigests {
   /** Total bytes of keys and values hashed on this node. */
   bytes = 0;
   /** The latest digest of each replica. */
-  private readonly latest = new WeakMap<NodeSlot, LogPosition & { readonly result: Promise<DigestResult> }>();
+  private readonly latest = new WeakMap<
+    NodeSlot,
+    LogPosition & { readonly step: DigestCommand; readonly result: Promise<DigestResult> }
+  >();
   /** For each replica, the latest request for an entry that the replica has not applied yet. */
   private readonly pendingRequests = new WeakMap<
     NodeSlot,
@@ -35,8 +40,8 @@ export class LocalDigests {
   private readonly computing = new Set<NodeSlot>();
 
   constructor(
-    private readonly env: Env,
-    private readonly engine: Engine,
+    private readonly deps: CheckerDeps,
+    private readonly history: CheckHistory,
   ) {}
 
   /**
@@ -47,7 +52,7 @@ export class LocalDigests {
     const { index, term } = slot.appliedPosition;
     const shouldCompute = term === slot.raft.term && !this.computing.has(slot);
     const result = shouldCompute ? this.compute(slot, step) : Promise.resolve(SKIPPED);
-    this.latest.set(slot, { index, term, result });
+    this.latest.set(slot, { index, term, step, result });
     const pending = this.pendingRequests.get(slot);
     if (pending === undefined || pending.index > index) return;
     this.pendingRequests.delete(slot);
@@ -60,15 +65,27 @@ export class LocalDigests {
    */
   request(slot: NodeSlot, { index, term }: LogPosition, onResult: DigestCallback): void {
     const latest = this.latest.get(slot);
-    if (latest?.index === index && latest.term === term) void latest.result.then(onResult);
+    if (latest?.index === index && latest.term === term)
+      void latest.result.then((result) => {
+        // This range has not been compared yet, so a resumed pass repeats it.
+        if (result.kind === 'digest') this.history.advance(slot, result.next && latest.step.from);
+        onResult(result);
+      });
     else if (slot.appliedPosition.index >= index) onResult(SKIPPED);
     else this.pendingRequests.set(slot, { index, term, onResult });
   }
 
   private async compute(slot: NodeSlot, step: DigestCommand): Promise<DigestResult> {
+    const { env, engine, node } = this.deps;
     this.computing.add(slot);
     try {
-      const result = await digestRange(this.engine, slot.state, step);
+      const digest = digestRange(engine, slot.state, step);
+      // Only a leader without clients takes large steps. A busy follower slows it down by replying late.
+      const isPaced = step.bytes > node.settings.verify.stepBytes && !slot.isLeader;
+      const [result] = await Promise.all([
+        digest,
+        isPaced && env.jobs.run(DIGEST_JOB, (job) => digest.then(job.yield)),
+      ]);
       if (result.kind === 'digest') this.bytes += result.bytes;
       // If the replica was removed or is installing a snapshot, its rows may have been deleted during the
       // read.
@@ -77,7 +94,7 @@ export class LocalDigests {
       // The failure may be temporary, as when the engine is reopened after a full disk. A persistent failure
       // stops the node at its next write.
       const fields = { groupId: slot.descriptor.groupId, why: String(error) };
-      if (!slot.isClosed) this.env.log.warn('failed to compute a digest for the consistency check', fields);
+      if (!slot.isClosed) env.log.warn('failed to compute a digest for the consistency check', fields);
       return SKIPPED;
     } finally {
       this.computing.delete(slot);

@@ -1,17 +1,16 @@
 /**
- * Schedules and rate-limits the background consistency check, which compares the replicas of each slot
- * (shard). One complete check of a slot is a *pass*. A pass consists of *steps* that each compare a small
- * range of data, and is *clean* if it found all voters identical. A node checks the slots that it leads one
- * at a time, starting with the most overdue, and pauses after each step to stay within the configured byte
- * rate.
+ * Runs the consistency check as a background job. One complete check of a slot is a *pass*, which is *clean* if it
+ * found all voters identical. A node checks the due slots that it leads one at a time, and then rests.
  *
- * A step wakes a quiesced slot, so a slot that has had no writes since its last clean pass is checked much
- * less often. Between passes, the only cost is an occasional scan of the node's replicas.
+ * A pass wakes a quiesced slot, so a slot that has had no writes since its last clean pass is checked much less often.
  */
 import { NEW_PASS, type Pass } from '../../cluster/consistency.js';
-import type { Timer } from '../../runtime/env.js';
+import type { Job } from '../../runtime/jobs/job.js';
+import { RecurringJob } from '../../runtime/jobs/recurring-job.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { CheckerDeps } from './deps.js';
+import type { CheckHistory } from './history.js';
 
 /** Number of check intervals between two passes over an unchanged slot. */
 const IDLE_INTERVALS = 24;
@@ -19,116 +18,92 @@ const IDLE_INTERVALS = 24;
 const SCANS_PER_INTERVAL = 60;
 const SCAN_MS_MIN = 100;
 const SCAN_MS_MAX = 60_000;
-
-interface CheckHistory {
-  /** When the last pass ended or, before the first pass, when this node first led the slot. */
-  readonly sinceMs: number;
-  /** The applied index at that time, or undefined if the last pass was not clean. */
-  readonly index: number | undefined;
-  /**
-   * The fraction of the period after which the slot is due. It is random for the first pass, to spread out
-   * slots that were opened together.
-   */
-  readonly periodFraction: number;
-  /** The pass in progress. It resumes after an interruption, such as a split. */
-  pass: Pass;
-}
+/** A node rests this many times as long as it has worked. Otherwise a large node would always have due slots. */
+const REST_FACTOR = 4;
+const REST_MS_MAX = 7 * 24 * 3_600_000;
+/** The start of a pass that another leader began is unknown. This index precedes all findings, and so clears none. */
+const UNKNOWN_START_INDEX = 1;
 
 export class Schedule {
-  private readonly histories = new WeakMap<NodeSlot, CheckHistory>();
-  /** The slots that were due at the last scan, with the most overdue last. */
-  private due: NodeSlot[] = [];
-  private lastStepMs = Number.NEGATIVE_INFINITY;
-  private timer: Timer | undefined;
-  private isClosed = false;
+  /** The applied index at the end of the last pass, or undefined if that pass was not clean. */
+  private readonly cleanIndexes = new WeakMap<NodeSlot, number | undefined>();
+  private readonly job: RecurringJob;
+  private workedMs = 0;
 
   constructor(
     private readonly deps: CheckerDeps,
+    private readonly history: CheckHistory,
     /** Runs one step of a pass. Returns undefined if the slot cannot be checked right now. */
-    private readonly step: (slot: NodeSlot, pass: Pass) => Promise<Pass | undefined>,
-  ) {}
+    private readonly step: (slot: NodeSlot, pass: Pass, bytes: number) => Promise<Pass | undefined>,
+  ) {
+    const spec = { kind: 'verify', limit: deps.node.settings.verify } as const;
+    this.job = new RecurringJob(deps.env, spec, (job) => this.checkDueSlots(job), deps.fatal);
+  }
 
   start(): void {
-    this.runAfter(this.scanIntervalMs);
+    const { intervalMs } = this.deps.node.settings.verify;
+    const scanMs = Math.min(SCAN_MS_MAX, Math.max(SCAN_MS_MIN, intervalMs / SCANS_PER_INTERVAL));
+    this.job.wakeAfter(
+      Math.max(scanMs, Math.min(REST_FACTOR * this.workedMs, IDLE_INTERVALS * intervalMs, REST_MS_MAX)),
+    );
+    this.workedMs = 0;
   }
 
   close(): void {
-    this.isClosed = true;
-    this.timer?.cancel();
+    void this.job.close();
   }
 
-  /**
-   * Records a completed pass. This includes on-demand passes, which therefore postpone the next background
-   * pass.
-   */
-  passFinished(slot: NodeSlot, isClean: boolean): void {
-    const index = isClean ? slot.appliedPosition.index : undefined;
-    this.histories.set(slot, {
-      sinceMs: this.deps.env.monotonicMs(),
-      index,
-      periodFraction: 1,
-      pass: NEW_PASS,
-    });
-    this.due = this.due.filter((other) => other !== slot);
+  /** This includes on-demand passes, which therefore postpone the next background pass. */
+  passFinished(slot: NodeSlot, { startIndex }: Pass, isClean: boolean): void {
+    const isProven = isClean && startIndex !== UNKNOWN_START_INDEX;
+    this.cleanIndexes.set(slot, isProven ? slot.appliedPosition.index : undefined);
+    this.history.advance(slot, undefined);
   }
 
-  private get scanIntervalMs(): number {
-    const { intervalMs } = this.deps.node.settings.verify;
-    return Math.min(SCAN_MS_MAX, Math.max(SCAN_MS_MIN, intervalMs / SCANS_PER_INTERVAL));
+  private get isEnabled(): boolean {
+    return this.deps.node.settings.verify.bytesPerSecond > 0 && !this.deps.replicas.diskLow;
   }
 
-  private runAfter(delayMs: number): void {
-    if (this.isClosed) return;
-    const run = (): void => void this.run().then((nextMs) => this.runAfter(nextMs), this.deps.fatal);
-    this.timer = this.deps.env.after(delayMs, run);
+  private async checkDueSlots(job: Job): Promise<void> {
+    const due = this.isEnabled ? [...this.deps.replicas.all].filter((slot) => this.isDue(slot)) : [];
+    due.sort((a, b) => this.dueMs(a) - this.dueMs(b));
+    job.total = due.reduce((keys, { state }) => keys + state.keys, 0);
+    for (const slot of due) if (this.isDue(slot)) await this.check(slot, job);
+    this.start();
   }
 
-  /**
-   * Runs a step if one is due, and returns the delay until the next call. The rate is read on every call
-   * because CONFIG SET can change it.
-   */
-  private async run(): Promise<number> {
-    const { env, node, replicas } = this.deps;
-    const { bytesPerSecond, stepBytes } = node.settings.verify;
-    if (bytesPerSecond === 0 || replicas.diskLow) {
-      this.due = [];
-      return this.scanIntervalMs;
+  private async check(slot: NodeSlot, job: Job): Promise<void> {
+    const { env, node } = this.deps;
+    const { done } = job;
+    let workedMs = 0;
+    for (let pass: Pass | undefined = this.resume(slot); !pass.isDone; await job.yield()) {
+      const { stepBytes, idleStepBytes = stepBytes, bytesPerSecond } = node.settings.verify;
+      const bytes = env.jobs.share === 1 && bytesPerSecond > idleStepBytes ? idleStepBytes : stepBytes;
+      const startMs = env.monotonicMs();
+      pass = this.isEnabled ? await this.step(slot, pass, bytes) : undefined;
+      if (pass === undefined) return;
+      workedMs += env.monotonicMs() - startMs;
+      job.charge(bytes);
+      job.progress(Math.min(job.total, done + Math.min(slot.state.keys, pass.rows)));
     }
-    const pauseMs = (1000 * stepBytes) / bytesPerSecond;
-    const waitMs = this.lastStepMs + pauseMs - env.monotonicMs();
-    if (waitMs >= 1) return Math.min(waitMs, this.scanIntervalMs);
-    if (this.due.length === 0) this.due = this.findDue();
-    const slot = this.due.at(-1);
-    if (slot === undefined) return this.scanIntervalMs;
-    this.lastStepMs = env.monotonicMs();
-    const history = this.histories.get(slot)!;
-    const pass = await this.step(slot, history.pass);
-    if (pass !== undefined) history.pass = pass;
-    else if (this.due.at(-1) === slot) this.due.pop();
-    return pass === undefined && this.due.length === 0 ? this.scanIntervalMs : 0;
+    this.workedMs += workedMs;
   }
 
-  private findDue(): NodeSlot[] {
-    const { env, node, replicas } = this.deps;
-    const nowMs = env.monotonicMs();
-    const due: { readonly slot: NodeSlot; readonly dueMs: number }[] = [];
-    for (const slot of replicas.all) {
-      if (!slot.isLeaderUpToDate) continue;
-      const { index } = slot.appliedPosition;
-      const history = this.histories.get(slot);
-      if (history === undefined) {
-        this.histories.set(slot, {
-          sinceMs: nowMs,
-          index,
-          periodFraction: env.random.float(),
-          pass: NEW_PASS,
-        });
-        continue;
-      }
-      const periodMs = node.settings.verify.intervalMs * (history.index === index ? IDLE_INTERVALS : 1);
-      const dueMs = history.sinceMs + history.periodFraction * periodMs;
-      if (dueMs <= nowMs && slot.status.configuration.voters.length > 1) due.push({ slot, dueMs });
-    }
-    return due.sort((a, b) => b.dueMs - a.dueMs).map(({ slot }) => slot);
+  private resume(slot: NodeSlot): Pass {
+    const cursor = this.history.cursor(slot);
+    const checkedNodeIds = slot.status.configuration.voters.map(nodeIdOf);
+    return cursor ? { ...NEW_PASS, ...cursor, startIndex: UNKNOWN_START_INDEX, checkedNodeIds } : NEW_PASS;
+  }
+
+  private isDue(slot: NodeSlot): boolean {
+    const isCheckable = slot.isLeaderUpToDate && slot.status.configuration.voters.length > 1;
+    return isCheckable && this.dueMs(slot) <= this.deps.env.wallMs();
+  }
+
+  private dueMs(slot: NodeSlot): number {
+    const { index } = slot.appliedPosition;
+    if (!this.cleanIndexes.has(slot)) this.cleanIndexes.set(slot, index);
+    const intervals = this.cleanIndexes.get(slot) === index ? IDLE_INTERVALS : 1;
+    return this.history.dueMs(slot, intervals * this.deps.node.settings.verify.intervalMs);
   }
 }

@@ -3,14 +3,11 @@
  * Recovery skips the contents of a segment file if the segment's index provides all that it needs. Such
  * segments are scrubbed afterward, which means that their checksums are verified in the background.
  */
-import { pause, yieldToEventLoop } from '../../runtime/env.js';
+import { yieldToEventLoop } from '../../runtime/env.js';
 import type { BinlogOptions } from '../../storage/binlog/binlog.js';
 import { type OpenedBinlog, openBinlog, type ReplicaIdentity } from '../../storage/binlog/recovery.js';
 import { catchCorruption } from '../../storage/corruption.js';
 import type { NodeRuntime } from '../runtime.js';
-
-/** Pause after every 4 MiB, which limits the scrub to about 40 MiB/s and a tenth of a CPU core. */
-const SCRUB_PAUSE_MS = 100;
 
 export async function openNodeBinlog(
   { env, files, fatal, backupsNeedLog, syncMark }: NodeRuntime,
@@ -31,9 +28,9 @@ export async function openNodeBinlog(
   const { tornBytes, corruption } = opened;
   if (tornBytes > 0) env.log.info('truncated unacknowledged batch at end of binlog', { tornBytes });
   for (const place of corruption) env.log.error('the binlog is corrupt', { place });
-  opened
-    .scrub(() => pause(env, SCRUB_PAUSE_MS))
-    .then((segments) => {
+  env.jobs
+    .run({ kind: 'scrub', subject: 'binlog' }, (job) => opened.scrub(job.yield))
+    .then((segments = 0) => {
       if (segments > 0) env.log.info('binlog scrub finished; all segments are intact', { segments });
     }, catchCorruption)
     .catch(fatal);

@@ -18,15 +18,17 @@ import { membersOf } from '../../raft/membership.js';
 import type { MemberId } from '../../raft/message.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Timer } from '../../runtime/env.js';
+import type { Job } from '../../runtime/jobs/job.js';
 import type { RetentionNeed } from '../../slot/log-compaction.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { Slot } from '../../slot/slot.js';
 import { encodeSnapshotMessage, type SnapshotAck } from '../../slot/snapshot/codec.js';
 import { openSnapshotView, SnapshotSender } from '../../slot/snapshot/sender.js';
-import { Throttle } from '../../slot/snapshot/throttle.js';
 import { isCorruption } from '../../storage/corruption.js';
 import { invariant } from '../../util/assert.js';
 import type { SnapshotStats, SnapshotsDeps } from './snapshot-deps.js';
+
+const URGENT_AFTER_MS = 120_000;
 
 interface SnapshotRequest<R> {
   readonly slot: Slot<R>;
@@ -59,7 +61,6 @@ export class OutgoingSnapshots<R> {
   private readonly inProgress = new Map<string, Outgoing<R>>();
   private readonly retained = new Set<RetainedLog<R>>();
   private readonly timers = new Set<Timer>();
-  private readonly throttle: Throttle;
   /** A random id of this process, which keeps transfer ids unique across restarts. */
   private readonly processId: string;
   private transferCount = 0;
@@ -69,8 +70,7 @@ export class OutgoingSnapshots<R> {
     private readonly deps: SnapshotsDeps<R>,
     private readonly stats: SnapshotStats,
   ) {
-    const { env, settings } = deps;
-    this.throttle = new Throttle(env, settings);
+    const { env } = deps;
     this.processId = `${env.random.u32().toString(36)}${env.random.u32().toString(36)}`;
   }
 
@@ -147,10 +147,10 @@ export class OutgoingSnapshots<R> {
     const { groupId, memberId } = slot.descriptor;
     const { term } = slot.status;
     const transferId = `${this.processId}.${++this.transferCount}`;
-    const sender = new SnapshotSender({
+    const sender: SnapshotSender = new SnapshotSender({
       env,
       settings,
-      throttle: this.throttle,
+      job: this.openJob(slot, () => sender.bytes),
       transferId,
       groupId,
       from: memberId,
@@ -172,6 +172,23 @@ export class OutgoingSnapshots<R> {
     });
     const finished = this.runTransfer(transferId, { slot, member }, sender);
     this.inProgress.set(transferId, { slot, member, sender, finished });
+  }
+
+  /** A transfer is in vain if the log outgrows what is retained for it, so it runs at full speed from half of that. */
+  private openJob({ descriptor, logRetention }: Slot<R>, sentBytes: () => number): Job {
+    const { env, settings } = this.deps;
+    const { appendedBytes } = logRetention;
+    return env.jobs.open({
+      kind: 'snapshot',
+      subject: `group ${descriptor.groupId}`,
+      limit: settings,
+      urgentAfterMs: URGENT_AFTER_MS,
+      debt: () =>
+        Math.min(
+          1,
+          (2 * (logRetention.appendedBytes - appendedBytes)) / (settings.logBytesMax + sentBytes() + 1),
+        ),
+    });
   }
 
   private async runTransfer(

@@ -36,7 +36,6 @@ import {
 import type { SlotRequest } from '../../slot/requests/request.js';
 import type { AckQuery } from '../../slot/requests/wait-acks.js';
 import type { SlotEvent } from '../../slot/slot-deps.js';
-import { ExpiryPacer } from '../../slot/state/expiry/active-expiry.js';
 import { emptyPoolStats } from '../../slot/state/pool/pool-stats.js';
 import type { SharedPool } from '../../slot/state/pool/shared-pool.js';
 import type { RecoveredReplica } from '../../storage/binlog/binlog.js';
@@ -108,7 +107,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   readonly diskPressure = new DiskPressure();
   /** Buffer pool counters for all slots, since the node started. */
   readonly stats = emptyPoolStats();
-  readonly expiryPacer: ExpiryPacer;
+  isActiveExpiryEnabled = true;
   /** Counters of the writes to async tables that were lost on this node. */
   readonly lostWriteStats: LostWriteStats;
   readonly splitMergeApplier: SplitMergeApplier;
@@ -119,7 +118,6 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   constructor(private readonly deps: ReplicasDeps) {
     this.lastReplicaId = deps.binlog.lastReplicaId;
     this.removalProofs = new RemovalProofs(deps.env);
-    this.expiryPacer = new ExpiryPacer(deps.env);
     this.lostWriteStats = new LostWriteStats(deps.env.log);
     this.unidentified = new UnidentifiedReplicas(deps.binlog, this.retired);
     this.corrupt = new CorruptReplicas(deps, this.retired);

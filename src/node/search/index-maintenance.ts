@@ -1,5 +1,7 @@
 /** Runs the backfills and cleanups of secondary indexes (`search/index/maintenance.ts`) in the slots that a node leads. */
+
 import { type Env, pause } from '../../runtime/env.js';
+import type { Job, JobSpec } from '../../runtime/jobs/job.js';
 import { type MaintainedSlot, maintain, needsMaintenance } from '../../search/index/maintenance.js';
 import { fromReply } from '../../search/messages.js';
 import { fromKeyName } from '../../slot/model/key-encoding.js';
@@ -11,11 +13,9 @@ import { EngineReopened } from '../../storage/engine/reopening-engine.js';
 import type { NodeSlot } from '../node-slot.js';
 
 const RETRY_PAUSE_MS = 50;
-/** Limits the share of the node that background work takes. Further slots wait for their turn. */
-const CONCURRENT_SLOTS_MAX = 2;
+const URGENT_AFTER_MS = 60_000;
 
 export class IndexMaintenance {
-  private readonly waiting = new Set<NodeSlot>();
   private readonly running = new Set<NodeSlot>();
   private isClosed = false;
 
@@ -25,9 +25,7 @@ export class IndexMaintenance {
   onSlotChanged(slot: NodeSlot): void {
     if (slot.state.internal.get(INDEX_RECORD) === undefined) return;
     if (!slot.isLeader) slot.state.postings.dropDerived();
-    if (this.running.has(slot) || !this.hasWork(slot)) return;
-    this.waiting.add(slot);
-    this.startNext();
+    if (!this.running.has(slot) && this.hasWork(slot)) void this.run(slot);
   }
 
   close(): void {
@@ -41,33 +39,33 @@ export class IndexMaintenance {
     );
   }
 
-  private startNext(): void {
-    const [slot] = this.waiting;
-    if (slot === undefined || this.running.size >= CONCURRENT_SLOTS_MAX) return;
-    this.waiting.delete(slot);
-    this.running.add(slot);
-    this.env.defer(() => void this.run(slot));
-  }
-
   private async run(slot: NodeSlot): Promise<void> {
+    const spec: JobSpec = {
+      kind: 'indexing',
+      subject: `group ${slot.descriptor.groupId}`,
+      urgentAfterMs: URGENT_AFTER_MS,
+      isNeeded: () => this.hasWork(slot),
+    };
+    this.running.add(slot);
     try {
-      if (this.hasWork(slot)) await maintain(this.adapt(slot));
+      await this.env.jobs.run(spec, (job) => maintain(this.adapt(slot, job)));
     } catch (error) {
       const isTransient = error instanceof StateReplaced || error instanceof EngineReopened;
       if (!isTransient && this.hasWork(slot)) slot.unreadable.onReadFailed(error);
     }
     if (this.hasWork(slot)) await pause(this.env, RETRY_PAUSE_MS);
     this.running.delete(slot);
-    if (this.hasWork(slot)) this.waiting.add(slot);
-    this.startNext();
+    if (this.hasWork(slot)) void this.run(slot);
   }
 
-  private adapt(slot: NodeSlot): MaintainedSlot {
+  private adapt(slot: NodeSlot, job: Job): MaintainedSlot {
     const { state } = slot;
     const { term } = slot.raft;
     const { stateId } = state;
     const expectedRange = state.ownership.interval;
+    job.total = state.keys;
     return {
+      job,
       postings: new SlotPostingReader(slot),
       record: () => state.internal.get(INDEX_RECORD),
       listKeys: async (from, count) => {

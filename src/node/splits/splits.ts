@@ -16,7 +16,7 @@
  * (`node/splits/split-merge-scheduler.ts`).
  */
 import type { Cut } from '../../cluster/topology.js';
-import { type Env, pause } from '../../runtime/env.js';
+import type { Env } from '../../runtime/env.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { fromKeyName } from '../../slot/model/key-encoding.js';
@@ -40,6 +40,8 @@ export const LOCK_WAIT_MS_MAX = 2000;
 export const WRITE_HOLD_MS_MAX = 1000;
 /** Maximum number of keys whose pages one command copies (see `relocatePages`). */
 const RELOCATE_BATCH_KEYS = 16;
+/** A slot is often split because it is overloaded. */
+const SPLIT_JOB = { kind: 'split', urgentAfterMs: 10_000 } as const;
 /** Timeout for a proposed split or merge command to be applied. */
 export const APPLY_WAIT_MS_MAX = 30_000;
 
@@ -120,9 +122,10 @@ async function countMovingKeys(
     if (ownership.splitKeyCounter === keyCounter) keyCounter.open(engine, slot.state.stateId, undo);
     else undo.release();
   });
-  const isComplete =
-    ownership.splitKeyCounter === keyCounter &&
-    (await keyCounter.run(() => pause(env, 0)).catch(slot.unreadable.onReadFailed));
+  if (ownership.splitKeyCounter !== keyCounter) return undefined;
+  const job = env.jobs.open({ ...SPLIT_JOB, subject: `group ${slot.descriptor.groupId}` });
+  job.total = slot.state.keys;
+  const isComplete = await keyCounter.run(job).catch(slot.unreadable.onReadFailed);
   return isComplete ? keyCounter : undefined;
 }
 

@@ -10,10 +10,12 @@
  * While the node is busy, this file also samples which keys are accessed together, for load-based splitting
  * (node/stats/load-split-sampler.ts).
  */
+
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { isRead, resolveCommand } from '../../commands/core/command-table.js';
 import { encodedBytes } from '../../resp/byte-counter.js';
 import type { Reply } from '../../resp/reply.js';
+import type { Env } from '../../runtime/env.js';
 import { type ScriptCallObserver, scriptCalls } from '../../scripting/call-observer.js';
 import { type InternalCommand, keysOfInternalCommand } from '../../slot/model/internal-commands.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
@@ -69,7 +71,7 @@ export class CommandCosts {
   readonly runCounts = new Map<number, RunCount>();
 
   constructor(
-    private readonly monotonicMs: () => number,
+    private readonly env: Pick<Env, 'jobs' | 'monotonicMs'>,
     private readonly watchers: readonly CostWatcher[],
     private readonly onScriptCall: (
       spec: CommandSpec,
@@ -133,6 +135,7 @@ export class CommandCosts {
         runInternalCommand(command, () => stateMachine.applyInternal(txn, command)),
       read: (view, argv, context) => {
         count.runs++;
+        this.env.jobs.onClientWork();
         // Set for every command, even if it is not measured, because INFO counts the calls of all scripts.
         scriptCalls.observer = watcher;
         if (!this.isOn || !scope.isLeader()) return stateMachine.read(view, argv, context);
@@ -145,6 +148,7 @@ export class CommandCosts {
       },
       apply: (txn, argv, context) => {
         count.runs++;
+        this.env.jobs.onClientWork();
         scriptCalls.observer = watcher;
         if (!this.isOn || !scope.isLeader()) return stateMachine.apply(txn, argv, context);
         const isSampled = this.isSampling && sampler.beginCommand();
@@ -165,7 +169,7 @@ export class CommandCosts {
     run: () => Result,
     getReply: (result: Result) => Reply | undefined,
   ): Result {
-    const startMs = this.monotonicMs();
+    const startMs = this.env.monotonicMs();
     let reply: Reply | undefined;
     try {
       const result = run();
@@ -177,7 +181,7 @@ export class CommandCosts {
   }
 
   private reportCost({ tableId }: CostScope, argv: Args, startMs: number, reply: Reply | undefined): void {
-    const micros = (this.monotonicMs() - startMs) * 1000;
+    const micros = (this.env.monotonicMs() - startMs) * 1000;
     const request = resolveCommand(argv);
     if (request.kind !== 'request' || request.keys.length === 0) return;
     // A blocking command that finds no data returns null, which is not sent to the blocked client.

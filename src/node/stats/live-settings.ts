@@ -41,7 +41,7 @@ export class LiveSettings {
   timeout = 0;
   subscriberOutputBufferMax = 32 * MIB;
   snapshotBytesPerSecond = 64 * MIB;
-  verifyBytesPerSecond = 48 * 1024;
+  verifyBytesPerSecond = 256 * 1024 * 1024;
   poolBytes = 1024 * MIB;
   protectedMode = true;
   clusterSlotStatsEnabled = false;

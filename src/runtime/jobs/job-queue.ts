@@ -18,6 +18,8 @@ export const RECHECK_MS = 100;
 const CREDIT_MS_MAX = 1;
 /** A step that stalled, for example in an election, is not charged more than this. */
 const CHARGE_MS_MAX = 250;
+/** However small its share, a queue does not pause for so long that a peer would time out. */
+const PAUSE_MS_MAX = 2000;
 
 export class JobQueue implements StepQueue {
   readonly jobs = new Set<Job>();
@@ -107,6 +109,7 @@ export class JobQueue implements StepQueue {
     const elapsedMs = nowMs - this.creditedAtMs;
     this.creditedAtMs = nowMs;
     this.creditMs = share >= 1 ? 0 : Math.min(CREDIT_MS_MAX, this.creditMs + share * elapsedMs);
+    this.creditMs = Math.max(this.creditMs, -share * PAUSE_MS_MAX);
     this.owedBytes =
       bytesPerMs && Math.max(-bytesPerMs * CREDIT_MS_MAX, this.owedBytes - bytesPerMs * elapsedMs);
     return Math.max(-this.creditMs / share, bytesPerMs && this.owedBytes / bytesPerMs);

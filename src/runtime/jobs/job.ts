@@ -20,9 +20,13 @@ export const JOB_WEIGHTS = {
   measurement: 1,
   scrub: 1,
   verify: 1,
+  digest: 1,
 } as const;
 
 export type JobKind = keyof typeof JOB_WEIGHTS;
+
+/** Age alone earns a job about a fifth of the time, and never slows writes down. */
+const AGE_DEBT_MAX = 0.6;
 
 export interface JobSpec {
   readonly kind: JobKind;
@@ -33,6 +37,8 @@ export interface JobSpec {
    * without rest, and writes are slowed down more and more.
    */
   readonly debt?: () => number;
+  /** For a job that someone is waiting for: the age at which its debt has grown to `AGE_DEBT_MAX`. */
+  readonly urgentAfterMs?: number;
   /** An operator's limit on the bytes that all jobs of this kind `charge`. It may change at run time. */
   readonly limit?: { readonly bytesPerSecond: number };
   /** Checked before each step. The job is canceled once this is false, for example after a loss of leadership. */
@@ -62,12 +68,14 @@ export class Job {
   constructor(
     readonly spec: JobSpec,
     private readonly queue: StepQueue,
+    private readonly ageMs: () => number,
   ) {}
 
   get debt(): number {
     const debt = this.spec.debt?.() ?? 0;
     invariant(!Number.isNaN(debt), 'the debt of a job is not a number', { kind: this.spec.kind });
-    return Math.max(0, debt);
+    const { urgentAfterMs } = this.spec;
+    return Math.max(debt, urgentAfterMs ? AGE_DEBT_MAX * Math.min(1, this.ageMs() / urgentAfterMs) : 0);
   }
 
   progress(done: number, total = this.total): void {

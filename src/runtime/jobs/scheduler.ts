@@ -59,7 +59,8 @@ export class JobScheduler {
   open(spec: JobSpec): Job {
     const queue = this.queues.get(spec.kind) ?? new JobQueue(this.clock, (job) => this.shareFor(job));
     this.queues.set(spec.kind, queue);
-    const job = new Job(spec, queue);
+    const openedMs = this.clock.monotonicMs();
+    const job = new Job(spec, queue, () => this.clock.monotonicMs() - openedMs);
     queue.jobs.add(job);
     return job;
   }

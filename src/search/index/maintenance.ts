@@ -2,6 +2,7 @@
  * Plans a slot's background work: the backfill of new indexes, and the removal of the postings of dropped ones. The
  * leader only chooses the keys and rows. Each step is a log entry, so all replicas stay equal.
  */
+import type { Job } from '../../runtime/jobs/job.js';
 import type { PostingReader } from '../../slot/model/secondary-index.js';
 import type { ScanPosition } from '../../slot/model/txn.js';
 import type { SweptBatch } from '../../slot/state/usage/key-sweep.js';
@@ -16,6 +17,7 @@ const DOCUMENT_BYTES_PER_STEP = 256 * 1024;
 const ROWS_PER_STEP = 1000;
 
 export interface MaintainedSlot {
+  readonly job: Job;
   readonly postings: PostingReader;
   /** The slot's current index record. */
   record(): Buffer | undefined;
@@ -43,11 +45,14 @@ export async function maintain(slot: MaintainedSlot): Promise<void> {
 
 async function propose(slot: MaintainedSlot, step: IndexWrite): Promise<boolean> {
   if (step.kind === 'backfill') await slot.requireReadable(step.keys);
-  return slot.propose(encodeMessage(step));
+  const isApplied = await slot.propose(encodeMessage(step));
+  await slot.job.yield();
+  return isApplied;
 }
 
 async function backfillBatch(slot: MaintainedSlot, record: IndexRecord): Promise<boolean> {
   const { ids, from, done } = record.backfill!;
+  slot.job.progress(done, Math.max(done, slot.job.total));
   const batch = await slot.listKeys(from, KEYS_PER_STEP);
   if (batch === undefined) return true;
   const indexes = record.catalog.indexes.filter(({ id }) => ids.includes(id));

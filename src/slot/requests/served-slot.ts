@@ -10,7 +10,7 @@ import type { ReplicaDescriptor } from '../model/replica-descriptor.js';
 import type { RequestBody } from '../model/request-body.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import type { StateMachine } from '../model/state-machine.js';
-import type { ActiveExpiry, ExpiryPacer } from '../state/expiry/active-expiry.js';
+import type { ActiveExpiry } from '../state/expiry/active-expiry.js';
 import type { IndexedSlot } from '../state/index/index-reader.js';
 import type { Loader } from '../state/pool/loader.js';
 import type { PoolStats } from '../state/pool/pool-stats.js';
@@ -46,7 +46,7 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'disks' | 'isClosed'> {
   readonly shared: {
     readonly slotCount: number;
     readonly stats: PoolStats;
-    readonly expiryPacer: ExpiryPacer;
+    readonly isActiveExpiryEnabled: boolean;
   };
   readonly peers: { featureLevel(): number };
   /** `encode` prepares replies for the log. It returns undefined if they are larger than `bytesMax`. */

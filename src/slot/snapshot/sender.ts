@@ -10,14 +10,15 @@
  * checkpoints preserve the old values of rows that the transfer has not reached yet
  * (`storage/engine/read-view.ts`).
  *
- * Chunks are sent with a sliding window, subject to the node's rate limit. The transfer ends when the member
+ * Chunks are sent with a sliding window, one in each step of a background job. The transfer ends when the member
  * reports that it has installed the snapshot, rejects it, or times out. It also ends when the term or leader
  * changes, or the member is removed. `run` resolves in all of these cases.
  */
 
 import { DataLoss } from '../../cluster/degraded.js';
 import type { MemberId } from '../../raft/message.js';
-import type { Env, Timer } from '../../runtime/env.js';
+import { type Env, pause, type Timer } from '../../runtime/env.js';
+import { type Job, JobCanceled } from '../../runtime/jobs/job.js';
 import { isCorruption } from '../../storage/corruption.js';
 import type { EngineIterator } from '../../storage/engine/engine.js';
 import { type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
@@ -28,7 +29,6 @@ import { keyWithoutState, metaKey, stateRange } from '../model/key-encoding.js';
 import { encodeMeta, type StateMeta } from '../state/record-codec.js';
 import type { SnapshotAck, SnapshotMessage } from './codec.js';
 import { RowChunker } from './row-stream.js';
-import type { Throttle } from './throttle.js';
 
 export interface SnapshotSettings {
   readonly chunkBytes: number;
@@ -59,7 +59,8 @@ export interface SnapshotView {
 export interface SnapshotSenderDeps {
   readonly env: Env;
   readonly settings: SnapshotSettings;
-  readonly throttle: Throttle;
+  /** Paces the transfer. The sender ends it. */
+  readonly job: Job;
   readonly transferId: string;
   readonly groupId: number;
   readonly from: MemberId;
@@ -73,7 +74,7 @@ export interface SnapshotSenderDeps {
 }
 
 /** Number of rows to read from the engine at a time. The engine returns fewer if the rows are large. */
-const ROWS_PER_READ = 1000;
+const ROWS_PER_READ = 256;
 /** Delay before retrying a send on a full stream. */
 const STREAM_FULL_RETRY_MS = 10;
 
@@ -113,11 +114,12 @@ export class SnapshotSender {
       await this.transfer(view);
       return true;
     } catch (error) {
-      if (error instanceof ViewExpired) this.cancel(error.message);
+      if (error instanceof ViewExpired || error instanceof JobCanceled) this.cancel(error.message);
       else if (!(error instanceof TransferAborted)) throw error;
       this.deps.send({ kind: 'cancel', transferId: this.deps.transferId });
       return false;
     } finally {
+      this.deps.job.end();
       this.timeoutTimer?.cancel();
       await view?.rows.close();
     }
@@ -137,6 +139,7 @@ export class SnapshotSender {
 
   cancel(reason: string): void {
     if (this.reason === '') this.reason = reason;
+    this.deps.job.cancel();
     this.resume();
   }
 
@@ -159,41 +162,30 @@ export class SnapshotSender {
 
   private async sendRows(view: SnapshotView): Promise<RowChunker> {
     const chunker = new RowChunker(this.deps.settings.chunkBytes);
-    for await (const chunk of snapshotChunks(view, chunker, () => this.throwIfAborted()))
+    for await (const chunk of snapshotChunks(view, chunker, () => this.throwIfAborted())) {
       await this.sendChunk(chunk);
+      this.deps.job.progress(Math.min(chunker.rows, view.meta.keys), view.meta.keys);
+    }
+    this.deps.job.endStep();
     return chunker;
   }
 
   private async sendChunk(bytes: Buffer): Promise<void> {
-    const { settings, throttle, transferId } = this.deps;
+    const { settings, job, transferId } = this.deps;
     const sequence = ++this.sequence;
-    await this.waitUntil(() => sequence - this.written <= settings.windowChunks);
-    const waitMs = throttle.reserve(bytes.length);
-    if (waitMs > 0) await this.pause(waitMs);
+    await job.wait(this.waitUntil(() => sequence - this.written <= settings.windowChunks));
+    job.charge(bytes.length);
     await this.sendMessage({ kind: 'chunk', transferId, sequence, bytes });
     this.bytes += bytes.length;
   }
 
   private async sendMessage(message: SnapshotMessage): Promise<void> {
-    this.throwIfAborted();
-    while (!this.deps.send(message)) await this.pause(STREAM_FULL_RETRY_MS);
+    for (this.throwIfAborted(); !this.deps.send(message); this.throwIfAborted())
+      await this.deps.job.wait(pause(this.deps.env, STREAM_FULL_RETRY_MS));
   }
 
   private async waitUntil(condition: () => boolean): Promise<void> {
     for (this.throwIfAborted(); !condition(); this.throwIfAborted()) await this.nextEvent();
-  }
-
-  private async pause(delayMs: number): Promise<void> {
-    let hasElapsed = false;
-    const timer = this.deps.env.after(delayMs, () => {
-      hasElapsed = true;
-      this.resume();
-    });
-    try {
-      await this.waitUntil(() => hasElapsed);
-    } finally {
-      timer.cancel();
-    }
   }
 
   private nextEvent(): Promise<void> {

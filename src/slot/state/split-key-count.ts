@@ -13,6 +13,7 @@
  * renamed key's pages stay at its old position. Such pages must be copied before the split, which assigns
  * pages to slots by position.
  */
+import { type Job, JobCanceled } from '../../runtime/jobs/job.js';
 import type { EngineIterator } from '../../storage/engine/engine.js';
 import { type UndoSpace, type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
 import { parseRecordKey, recordRangeEnd, recordRangeStart, toKeyName } from '../model/key-encoding.js';
@@ -57,21 +58,23 @@ export class SplitKeyCounter {
     this.isCanceled = true;
   }
 
-  /** Scans all records. Returns false if the scan was stopped before the end. */
-  async run(pause: () => Promise<void>): Promise<boolean> {
+  /** Scans all records, and ends the job. Returns false if the scan was stopped before the end. */
+  async run(job: Job): Promise<boolean> {
     const cursor = this.rows!;
     try {
       while (!this.isCanceled) {
         const rows = await cursor.next(ROWS_PER_READ);
         if (rows.length === 0) return !this.isCanceled;
         for (const [row, value] of rows) this.countRow(row, value);
-        await pause();
+        job.done += rows.length;
+        await job.yield();
       }
       return false;
     } catch (error) {
-      if (error instanceof ViewExpired) return false;
+      if (error instanceof ViewExpired || error instanceof JobCanceled) return false;
       throw error;
     } finally {
+      job.end();
       await cursor.close();
     }
   }

@@ -7,8 +7,8 @@
  * slot time.
  *
  * One entry removes a limited number of keys, and only a few if it also carries client commands. When more
- * keys are due, for example a million that expire together, the node's slots take turns proposing *sweeps*:
- * entries that only remove expired keys. A pause after each sweep leaves most of the event loop to clients.
+ * keys are due, for example a million that expire together, a background job proposes *sweeps*: entries
+ * that only remove expired keys.
  *
  * Expired keys are invisible in the meantime. Reads can also request sweeps, but only one at a time, and
  * DBSIZE waits only for the first few.
@@ -19,48 +19,17 @@ import type { SlotClock } from '../../model/slot-clock.js';
 import type { SlotState } from '../slot-state.js';
 import type { ExpiryWindow } from './expiry-window.js';
 
-/** The pause after a sweep is this many times as long as the sweep took. */
-const PAUSE_FACTOR = 3;
-/** Maximum pause after a sweep, which may have been slow for unrelated reasons. */
-const PAUSE_MS_MAX = 500;
+const URGENT_AFTER_MS = 30_000;
+/** A sweep is never applied if the slot loses its leader. */
+const SWEEP_TIMEOUT_MS = 500;
 /** The slot has a backlog if expired keys remain after this many sweeps. */
 const BACKLOG_SWEEPS = 3;
 
-/** Paces the sweeps of all slots on a node: one slot sweeps at a time, with pauses in between. */
-export class ExpiryPacer {
-  /**
-   * If false, expired keys are removed only along with other writes to their slot, or when a client accesses
-   * them. Used by tests through DEBUG.
-   */
-  isEnabled = true;
-  private startedAtMs = 0;
-  private pausedUntilMs = Number.NEGATIVE_INFINITY;
-
-  constructor(private readonly env: Pick<Env, 'monotonicMs'>) {}
-
-  /**
-   * Tries to acquire the permit to sweep, which one slot holds at a time. Returns false if the caller must
-   * try again later.
-   */
-  tryAcquire(): boolean {
-    const nowMs = this.env.monotonicMs();
-    if (nowMs < this.pausedUntilMs) return false;
-    this.startedAtMs = nowMs;
-    this.pausedUntilMs = nowMs + PAUSE_MS_MAX;
-    return true;
-  }
-
-  /**
-   * Releases the permit. The pause is proportional to how long it was held, so a busy cluster, where entries
-   * take longer, gets longer pauses.
-   */
-  release(): void {
-    const nowMs = this.env.monotonicMs();
-    this.pausedUntilMs = nowMs + Math.min(PAUSE_FACTOR * (nowMs - this.startedAtMs), PAUSE_MS_MAX);
-  }
-}
-
 export interface ActiveExpiryDeps {
+  readonly env: Pick<Env, 'jobs' | 'after'>;
+  readonly descriptor: { readonly groupId: number };
+  readonly shared: { readonly isActiveExpiryEnabled: boolean };
+  readonly isClosed: boolean;
   readonly isLeader: boolean;
   readonly applier: { readonly index: number };
   wake(): void;
@@ -80,7 +49,8 @@ export interface ClockEntryProposer {
 export class ActiveExpiry {
   /** True if expired keys remained after the last entry. */
   private isBehind = false;
-  private hasPermit = false;
+  private hasJob = false;
+  private onSwept: (() => void) | undefined;
   /** True while a sweep is in flight. */
   private isSweeping = false;
   /** Number of sweeps since the slot last had no expired keys. */
@@ -93,7 +63,6 @@ export class ActiveExpiry {
     private readonly clock: SlotClock,
     private readonly proposer: ClockEntryProposer,
     private readonly deps: ActiveExpiryDeps,
-    private readonly pacer: ExpiryPacer,
   ) {}
 
   /**
@@ -125,17 +94,34 @@ export class ActiveExpiry {
 
   /** Requests an entry if keys have expired and no other entry will advance slot time. */
   checkExpired(): void {
-    if (!this.isActive || !this.pacer.isEnabled) return;
+    if (!this.isEnabled) return;
     this.expiry.dropStale(this.state.classifyExpiry);
     if (this.expiry.nextMs > this.clock.nowMs()) return;
-    if (this.isBehind ? this.tryAcquirePermit() : this.proposer.isIdleAt(this.deps.applier.index))
-      this.requestClockEntry();
+    if (this.isBehind && !this.hasJob) void this.sweepBacklog();
+    else if (!this.isBehind && this.proposer.isIdleAt(this.deps.applier.index)) this.requestClockEntry();
   }
 
-  private tryAcquirePermit(): boolean {
-    if ((this.isSweeping && !this.isSwept) || !this.pacer.tryAcquire()) return false;
-    this.hasPermit = true;
-    return true;
+  private get isEnabled(): boolean {
+    return this.isActive && !this.deps.isClosed && this.deps.shared.isActiveExpiryEnabled;
+  }
+
+  private async sweepBacklog(): Promise<void> {
+    const { env, descriptor } = this.deps;
+    const isNeeded = (): boolean => this.isBehind && this.isEnabled;
+    const subject = `group ${descriptor.groupId}`;
+    this.hasJob = true;
+    await env.jobs.run({ kind: 'expiry', subject, urgentAfterMs: URGENT_AFTER_MS, isNeeded }, async (job) => {
+      for (; ; await job.yield()) {
+        if (!this.isSweeping || this.isSwept) this.requestClockEntry();
+        const timer = env.after(SWEEP_TIMEOUT_MS, () => this.onSwept?.());
+        await new Promise<void>((resolve) => {
+          this.onSwept = resolve;
+        });
+        timer.cancel();
+        job.progress(this.sweeps);
+      }
+    });
+    this.hasJob = false;
   }
 
   onEntryApplied(): void {
@@ -153,8 +139,7 @@ export class ActiveExpiry {
   private onSweepApplied(): void {
     this.isSweeping = false;
     this.sweeps++;
-    if (this.hasPermit) this.pacer.release();
-    this.hasPermit = false;
+    this.onSwept?.();
   }
 
   private get isSwept(): boolean {
