@@ -3,6 +3,7 @@ import { isUsageError, parseArgs } from './arguments.js';
 import { runDrops, runFailover } from './availability/failover.js';
 import { runIdle } from './availability/idle.js';
 import { runStability } from './availability/stability.js';
+import { runBackground } from './capacity/background.js';
 import { runBackup } from './capacity/backup.js';
 import { runCapacity } from './capacity/capacity.js';
 import { runEviction } from './capacity/eviction.js';
@@ -24,7 +25,6 @@ import { runBaselines } from './throughput/baselines.js';
 import { runLocalNodes } from './throughput/local-nodes.js';
 import { runReads } from './throughput/reads.js';
 import { runTargets } from './throughput/targets.js';
-import { runVerify } from './verify.js';
 
 type Benchmark = (args: readonly string[]) => Promise<Verdict>;
 
@@ -58,7 +58,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   blocked: [(args) => runWaitingClients('blocked', args), 'cost and wake-up time of 10,000 blocked clients'],
   subscribers: [(args) => runWaitingClients('subscribers', args), 'cost and latency of 10,000 subscribers'],
   dashboard: [runDashboard, 'size of the dashboard, and its CPU cost for PM and the nodes'],
-  verify: [runVerify, 'throughput with and without the background consistency check: --pairs 10'],
+  background: [runBackground, 'the rate of the consistency check, and what background jobs cost clients'],
   vectors: [runVectors, 'recall and query rate of KNN search, compared with Redis vector sets'],
   ranges: [runRanges, 'ascending keys in range-partitioned and hash-partitioned tables'],
   storage: [runStorage, 'data larger than memory, restarts, large collections and snapshots'],

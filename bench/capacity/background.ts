@@ -1,0 +1,210 @@
+/**
+ * `npm run bench -- background`: how fast an idle cluster checks its replicas, and what clients lose while every kind
+ * of background work is pending. The loads run before, during and after that work, on one cluster of three nodes.
+ */
+import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Redis } from 'ioredis';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { eventually } from '../../testkit/wait.js';
+import { parseArgs } from '../arguments.js';
+import type { LoadResult } from '../load/plan.js';
+import { runLoad } from '../load/run.js';
+import { Report, type Verdict } from '../report.js';
+
+const SLOTS = 3;
+const MIXES = ['get', 'set'] as const;
+const CLIENT_KEYS = 50_000;
+const ROUNDS = 2;
+const WAIT_MS_MAX = 600_000;
+
+type Command = readonly [string, ...(string | number)[]];
+type Turns = Record<(typeof MIXES)[number], LoadResult[]>;
+
+export async function runBackground(args: readonly string[]): Promise<Verdict> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      seconds: { type: 'string', default: '4' },
+      keys: { type: 'string', default: '300000' },
+      'value-bytes': { type: 'string', default: '1000' },
+      only: { type: 'string' },
+    },
+  });
+  const report = new Report('background');
+  const environment = { TALUS_VERIFY_INTERVAL_SECONDS: '1', TALUS_VERIFY_BYTES_PER_SECOND: '0' };
+  const cluster = await TalusCluster.start({ args: ['--slots', `${SLOTS}`], environment });
+  const bench = new Bench(cluster, report, Number(values.keys), Number(values.seconds));
+  try {
+    await bench.fill('default', (n) => ['SET', `cold:${n}`, text(Number(values['value-bytes']))]);
+    await bench.measureIdleCheck();
+    if (values.only !== 'check') await bench.measureClients();
+  } finally {
+    await cluster.stop();
+  }
+  return report.finish();
+}
+
+function text(bytes: number): string {
+  return randomBytes(bytes / 2).toString('hex');
+}
+
+class Bench {
+  constructor(
+    private readonly cluster: TalusCluster,
+    private readonly report: Report,
+    private readonly keys: number,
+    private readonly seconds: number,
+  ) {}
+
+  async fill(table: string, command: (n: number) => Command, count = this.keys): Promise<void> {
+    const client = new Redis(this.cluster.respPort(1));
+    await client.call('SELECT', table);
+    for (let from = 0; from < count; from += 1000) {
+      const batch = Array.from({ length: Math.min(1000, count - from) }, (_, at) => command(from + at));
+      await Promise.all(batch.map(([name, ...args]) => client.call(name, ...args)));
+    }
+    client.disconnect();
+  }
+
+  async measureIdleCheck(): Promise<void> {
+    const hashed = async (): Promise<number> =>
+      Math.min(...(await this.cluster.metrics('talus_verify_bytes_total')));
+    const passes = async (): Promise<number> =>
+      (await this.cluster.metrics('talus_verify_passes_total')).reduce((sum, value) => sum + value);
+    await this.drain();
+    await this.setCheck(true);
+    await sleep(300);
+    // Slots with writes are due within a second.
+    await this.fill('default', (n) => ['SET', `due:${n}`, ''], 100);
+    await eventually('the start of a pass', async () => (await hashed()) > 0, WAIT_MS_MAX, 100);
+    const [startMs, before] = [performance.now(), await hashed()];
+    await eventually('the passes', async () => (await passes()) >= SLOTS, WAIT_MS_MAX, 250);
+    const [elapsedMs, after] = [performance.now() - startMs, await hashed()];
+    this.report.atLeast('check rate of an idle node', (after - before) / elapsedMs / 1000, 20, 'MB/s');
+    await this.fill('default', (n) => ['SET', `due:${n}`, ''], 100);
+    await sleep(elapsedMs / 2);
+    this.report.check('the check rests, although its interval has passed', (await hashed()) === after);
+    await this.setCheck(false);
+  }
+
+  async measureClients(): Promise<void> {
+    const [quiet, pending]: [Turns, Turns] = [
+      { get: [], set: [] },
+      { get: [], set: [] },
+    ];
+    await this.prepareWork();
+    await this.load('fill', WAIT_MS_MAX / 1000);
+    await this.drain();
+    await this.load('50/50');
+    await this.turns(quiet);
+    const expireAtMs = Date.now() + this.keys / 20;
+    await this.fill('expiring', (n) => ['SET', n, n, 'PXAT', expireAtMs]);
+    await sleep(expireAtMs - Date.now() - 2000);
+    const warmUp = this.load('50/50', 8);
+    await sleep(1000);
+    const backup = this.cluster.talus('backup', join(this.cluster.dataDir, 'backup'), '--tables', 'default');
+    await Promise.all([warmUp, this.startWork()]);
+    this.report.line(`jobs before the loads: ${await this.pendingKinds()}`);
+    await this.turns(pending);
+    this.report.line(`jobs after the loads: ${await this.pendingKinds()}`);
+    await this.setCheck(false);
+    this.report.check('the backup succeeded', (await backup).code === 0);
+    await this.drain();
+    await this.turns(quiet);
+    for (const mix of MIXES) {
+      const ratio = (of: (result: LoadResult) => number): number => {
+        const mean = (results: LoadResult[]): number =>
+          results.reduce((sum, r) => sum + of(r), 0) / results.length;
+        return mean(pending[mix]) / mean(quiet[mix]);
+      };
+      const value = ratio(({ perSecond }) => perSecond);
+      this.report.ratioAtLeast(`${mix}: throughput with jobs`, { value, isUpperBound: false }, 0.8);
+      this.report.ratioAtMost(
+        `${mix}: p99 with jobs`,
+        ratio(({ latencyMs }) => latencyMs.p99),
+        2,
+      );
+    }
+  }
+
+  private async prepareWork(): Promise<void> {
+    for (const table of ['indexed', 'divided', 'flushed', 'expiring', 'copied'])
+      await this.cluster.talusOutput(
+        'table',
+        'create',
+        table,
+        '--slots',
+        '1',
+        '--replicas',
+        table === 'copied' ? '1' : '3',
+      );
+    await this.fill('indexed', (n) => ['HSET', n, 'title', `word${n % 1000} ${text(8)}`], this.keys / 3);
+    await this.fill('divided', (n) => ['SET', n, n]);
+    await this.fill('flushed', (n) => ['SET', n, text(1000)], this.keys / 3);
+    await this.fill('copied', (n) => ['SET', n, text(1000)], this.keys / 2);
+    await this.fill('default', (n) => ['HSET', 'large', n, text(1000)], this.keys / 10);
+  }
+
+  private async startWork(): Promise<void> {
+    await this.setCheck(true);
+    await this.fill('indexed', () => ['FT.CREATE', 'titles', 'SCHEMA', 'title', 'TEXT'], 1);
+    await this.fill('flushed', () => ['FLUSHDB'], 1);
+    await this.fill('default', () => ['DEL', 'large'], 1);
+    await this.cluster.talusOutput('table', 'replicas', 'copied', '3');
+    await this.cluster.talusOutput('slot', 'split', 'divided', '0');
+  }
+
+  private async turns(turns: Turns): Promise<void> {
+    for (let round = 0; round < ROUNDS; round++)
+      for (const mix of MIXES) {
+        const result = await this.load(mix);
+        if (result.errors > 0) throw new Error(result.firstError);
+        turns[mix].push(result);
+        this.report.line(
+          `${mix}: ${result.perSecond.toFixed(0)}/s, p99 ${result.latencyMs.p99.toFixed(1)} ms`,
+        );
+      }
+  }
+
+  private load(mix: string, seconds = this.seconds): Promise<LoadResult> {
+    const plan = {
+      mix,
+      seconds,
+      keys: CLIENT_KEYS,
+      connections: 50,
+      pipeline: 1,
+      valueBytes: 100,
+      wait: false,
+    };
+    return runLoad({
+      ...plan,
+      warmSeconds: mix === 'fill' ? 0 : 0.5,
+      protocol: 'resp',
+      targets: this.cluster.addresses,
+    });
+  }
+
+  private async pendingKinds(): Promise<string> {
+    const kinds = new Set<string>();
+    for (const node of this.cluster.numbers) {
+      const metrics = await (await fetch(`http://127.0.0.1:${this.cluster.httpPort(node)}/metrics`)).text();
+      for (const [, kind] of metrics.matchAll(/^talus_jobs\{kind="(.*)"\} [1-9]/gm)) kinds.add(kind!);
+    }
+    return [...kinds].sort().join(', ');
+  }
+
+  private async drain(): Promise<void> {
+    await sleep(3000);
+    await eventually('the end of all jobs', async () => (await this.pendingKinds()) === '', WAIT_MS_MAX, 500);
+  }
+
+  private async setCheck(isOn: boolean): Promise<void> {
+    for (const node of this.cluster.numbers) {
+      const client = await this.cluster.connect(node);
+      await client.query('CONFIG', 'SET', 'verify-bytes-per-second', isOn ? '256mb' : '0');
+      client.close();
+    }
+  }
+}
