@@ -8,6 +8,7 @@
  * - It discovers the new addresses of peers and of PM, by exchanging addresses with the nodes that it can
  *   still reach.
  */
+
 import type { Boot } from '../cluster/topology.js';
 import {
   builtInPmAddresses,
@@ -26,10 +27,11 @@ import { type Env, every, type Timer } from '../runtime/env.js';
 import { nodeFiles } from '../storage/node-files.js';
 import type { NodeConfig } from './config/config.js';
 import { advertisedAddress } from './disk/data-directory-check.js';
+import type { Identity } from './identity/data-directory.js';
 import { incrementBootCounter } from './identity/data-directory.js';
 import { RollbackGuard } from './identity/rollback-guard.js';
 import { RunHistory, readBootFileId, TICK_INTERVAL_MS } from './identity/run-history.js';
-import type { Identity, Node } from './node.js';
+import type { Node } from './node.js';
 
 export interface PresenceDeps {
   readonly config: NodeConfig;

@@ -74,8 +74,9 @@ import {
 import { LevelRepair } from './disk/engine-repair.js';
 import { ManualCompaction } from './disk/manual-compaction.js';
 import { measureSlots } from './disk/measure-slots.js';
+import type { Identity } from './identity/data-directory.js';
 import { loadOrCreateRegistrationKey } from './identity/json-files.js';
-import { type Identity, Node } from './node.js';
+import { Node } from './node.js';
 import { Presence } from './presence.js';
 import { createLoadHandler } from './replicas/load-handler.js';
 import type { NodeRuntime } from './runtime.js';
@@ -449,7 +450,7 @@ class NodeProcess {
     const topology = (): Topology | undefined => (this.node as Node | undefined)?.publishedTopology().known;
     const followPm = (address: string, epoch: number): void => this.placement?.follow(address, epoch);
     const initializeManager = config.manager
-      ? (newer: Topology): Promise<void> => this.node.initializeManager(newer)
+      ? (newer: Topology): Promise<void> => this.node.registration.initializeManager(newer)
       : undefined;
     const continuePass: ContinuePass = async (request) =>
       (this.node as Node | undefined)?.checker.continuePass(request);

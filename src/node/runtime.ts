@@ -72,21 +72,3 @@ export interface NodeObserver {
   statusChanged?(slot: NodeSlot): void;
   snapshotInstalled?(slot: NodeSlot): void;
 }
-
-/** Wraps `observer` so that `notify` is also called for each applied entry and installed snapshot. */
-export function withStateNotifications(
-  observer: NodeObserver,
-  notify: (slot: NodeSlot) => void,
-): NodeObserver {
-  return {
-    ...observer,
-    entryApplied: (slot, entry) => {
-      notify(slot);
-      observer.entryApplied?.(slot, entry);
-    },
-    snapshotInstalled: (slot) => {
-      notify(slot);
-      observer.snapshotInstalled?.(slot);
-    },
-  };
-}

@@ -1,9 +1,11 @@
 /** Tests failure detection by node heartbeats. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HeartbeatContent } from '../../src/node/peers/heartbeat-content.js';
 import { NodeHeartbeat } from '../../src/node/peers/node-heartbeat.js';
 import type { Replicas } from '../../src/node/replicas/replicas.js';
+import { encodeHeartbeat } from '../../src/rpc/codec/heartbeat-codec.js';
 import { DISK_OK } from '../../src/storage/disk-space.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
@@ -103,9 +105,9 @@ test('slot times in heartbeats that were queued during a pause are ignored', () 
   const content = new HeartbeatContent({ monotonicMs: () => 0 }, replicas);
   const frame = { space: DISK_OK, stopping: false, busyMs: 0 } as const;
   for (const mayReadStaleMessages of [true, false])
-    content.onHeartbeat(
+    content.onMessage(
       2,
-      { ...frame, times: [{ groupId: 1, timeMs: mayReadStaleMessages ? 5 : 7 }] },
+      encodeHeartbeat({ ...frame, times: [{ groupId: 1, timeMs: mayReadStaleMessages ? 5 : 7 }] }),
       { onHeartbeat: () => {}, mayReadStaleMessages },
     );
   assert.deepEqual(reportedTimes, [7]);

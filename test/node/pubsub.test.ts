@@ -65,7 +65,7 @@ class Mesh {
       if (!this.up.has(link)) return false;
       this.frames++;
       this.inFlight.push(() => {
-        if (this.up.has(link)) this.nodes.get(to)!.received(nodeId, stream, bytes);
+        if (this.up.has(link)) this.nodes.get(to)!.onMessage(nodeId, bytes);
       });
       return true;
     };
@@ -78,7 +78,7 @@ class Mesh {
       { keyEvents: events, trackingTableMaxKeys: 1000 },
     );
     this.nodes.set(nodeId, pubsub);
-    pubsub.topologyChanged([1, 2, 3].map((id) => ({ nodeId: id })));
+    pubsub.topologyChanged({ topology: { nodes: [1, 2, 3].map((id) => ({ nodeId: id })) } });
   }
 
   events(nodeId: number): KeyspaceEventConfig {
@@ -280,7 +280,8 @@ test('no frames are sent until all nodes are upgraded to a version with Pub/Sub'
   await mesh.settle();
   assert.equal(mesh.frames, 0);
   mesh.featureLevel = 2;
-  for (const pubsub of mesh.nodes.values()) pubsub.topologyChanged([{ nodeId: 1 }, { nodeId: 2 }]);
+  for (const pubsub of mesh.nodes.values())
+    pubsub.topologyChanged({ topology: { nodes: [{ nodeId: 1 }, { nodeId: 2 }] } });
   await mesh.subscribe(1, new RecordingSubscriber(), topic('a'));
   assert.equal(await mesh.publish(2, topic('a'), 'x'), 1);
 });
@@ -469,7 +470,7 @@ test('no message is lost or repeated while the nodes learn of an upgrade, in eit
     await mesh.publish(2, topic('c'), '0');
     mesh.featureLevel = FEATURE_LEVEL;
     for (const nodeId of order) {
-      mesh.nodes.get(nodeId)!.topologyChanged([{ nodeId: 1 }, { nodeId: 2 }]);
+      mesh.nodes.get(nodeId)!.topologyChanged({ topology: { nodes: [{ nodeId: 1 }, { nodeId: 2 }] } });
       await mesh.publish(2, topic('c'), `${nodeId}`);
     }
     assert.deepEqual(

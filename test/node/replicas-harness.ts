@@ -54,6 +54,10 @@ export class ReplicasHarness {
       intervalOf: () => undefined,
       featureLevel: () => FEATURE_LEVEL,
       wakeClient: () => true,
+      digestDue: () => {},
+      distTxns: () => {
+        throw new Error('unexpected cross-slot transaction');
+      },
       entryApplied: () => {},
       channels: () => ({ publishNotices: () => {}, invalidateKeys: () => {}, needsKeyEvents: false }),
       ...(corruptionLog && { corruptionLog }),

@@ -89,7 +89,7 @@ test("a peer's invalidation that names no table reaches a restricted client with
       names: [`k${database}`],
       database,
     } as const;
-    harness.deps.pubsub.received(2, 'reply', encodePubSubFrame(frame));
+    harness.deps.pubsub.onMessage(2, encodePubSubFrame(frame));
   }
   await client.send('PING');
   assert.deepEqual(client.stream.text.slice(from).match(/k\w+|_/g), ['k17', '_']);

@@ -1,6 +1,8 @@
 /** Tests the encoding of node heartbeats, including compatibility with older versions. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { identifyMessage } from '../../src/cluster/peer-messages.js';
 import { decodeHeartbeat, encodeHeartbeat } from '../../src/rpc/codec/heartbeat-codec.js';
 import { FormatError } from '../../src/util/bytes.js';
 
@@ -32,5 +34,5 @@ test('a truncated heartbeat is malformed, and a Raft message is not a heartbeat'
     times: [{ groupId: 1, timeMs: 1e12 }],
   });
   assert.throws(() => decodeHeartbeat(encoded.subarray(0, -1)), FormatError);
-  assert.equal(decodeHeartbeat(Buffer.of(1, 0)), undefined);
+  assert.equal(identifyMessage('control', Buffer.of(1, 0)), 'raft');
 });

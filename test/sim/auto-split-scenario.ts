@@ -249,9 +249,7 @@ function tableOf({ placement }: SimCluster, name = 'default'): TableInfo {
 
 /** Whether a node is splitting or merging slots now. */
 function isChanging({ machines }: SimCluster): boolean {
-  return machines.some(
-    ({ node }) => node!['membershipReconciler']['splitMergeScheduler']['running'].size > 0,
-  );
+  return machines.some(({ node }) => node!['groupMaintenance']['splitMergeScheduler']['running'].size > 0);
 }
 
 /** Returns the number of slots that each node leads. */

@@ -39,10 +39,10 @@ test('after two of three machines are lost permanently, PM is reinitialized on t
   const node = survivor!.node!;
   await sim.wait('the old manager to step down', ELECTED_MS_MAX, () => sim.builtInPm!.pm === undefined);
   await assert.rejects(
-    node.initializeManager({ ...before, epoch: before.epoch - 1 }),
+    node.registration.initializeManager({ ...before, epoch: before.epoch - 1 }),
     /is not newer than the node's epoch/,
   );
-  const begun = node.initializeManager(withNewManagerTable(before, node.nodeId));
+  const begun = node.registration.initializeManager(withNewManagerTable(before, node.nodeId));
   await sim.scheduler.settle(begun, 10_000_000, 'the node to initialize the manager');
   await sim.wait('a manager', ELECTED_MS_MAX, () => sim.builtInPm!.pm !== undefined);
   const state = sim.builtInPm!.pm!.manager.state();

@@ -160,7 +160,7 @@ export class FirewalledCluster {
     for (const { node, nodeId } of machines) {
       node!['runtime'].canConnect = async (host) =>
         canConnect(this.blocks, 'manager', nodeId, nodeIdOf(host));
-      const transport = node!['transport']!;
+      const transport = node!['peers']['transport']!;
       const send = transport.send.bind(transport);
       transport.send = (to, stream, message) => this.isLost(to, stream) || send(to, stream, message);
     }

@@ -12,7 +12,8 @@ import { type ActivityDeps, ActivityReader } from '../../src/node/admin/activity
 import { createNodeServices } from '../../src/node/admin/node-services.js';
 import type { NodeServices } from '../../src/node/clients/session-deps.js';
 import type { NodeSettings } from '../../src/node/config/settings.js';
-import { type Identity, Node } from '../../src/node/node.js';
+import type { Identity } from '../../src/node/identity/data-directory.js';
+import { Node } from '../../src/node/node.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import type { NodeObserver, NodeRuntime } from '../../src/node/runtime.js';
 import type { Log } from '../../src/runtime/env.js';

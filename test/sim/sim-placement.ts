@@ -20,7 +20,7 @@ import type {
   UserChange,
 } from '../../src/cluster/topology.js';
 import { applyTopologyChange } from '../../src/cluster/topology-change.js';
-import type { Identity } from '../../src/node/node.js';
+import type { Identity } from '../../src/node/identity/data-directory.js';
 import { Leadership } from '../../src/pm/leadership.js';
 import { Manager, type ManagerOptions } from '../../src/pm/manager.js';
 import type { NodeSession } from '../../src/pm/nodes/registry.js';

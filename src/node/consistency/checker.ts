@@ -27,13 +27,7 @@ import type { RangeDigest } from './digest.js';
 import { Findings, toMismatch } from './findings.js';
 import { CheckHistory } from './history.js';
 import { LocalDigests } from './local-digests.js';
-import {
-  type CheckMessage,
-  type DigestReply,
-  decodeCheckMessage,
-  encodeCheckMessage,
-  isCheckMessage,
-} from './messages.js';
+import { type CheckMessage, type DigestReply, decodeCheckMessage, encodeCheckMessage } from './messages.js';
 import { Round } from './round.js';
 import { Schedule } from './schedule.js';
 import { compareDigests, type Finding } from './verdict.js';
@@ -109,14 +103,8 @@ export class ConsistencyChecker {
     return latest;
   }
 
-  /** Handles a message from a peer. Returns false if the message does not belong to the consistency check. */
-  onMessage(from: NodeId, stream: StreamKind, bytes: Buffer): boolean {
-    if ((stream !== 'request' && stream !== 'reply') || !isCheckMessage(bytes)) return false;
-    this.handle(from, decodeCheckMessage(bytes));
-    return true;
-  }
-
-  private handle(from: NodeId, message: CheckMessage): void {
+  onMessage(from: NodeId, bytes: Buffer): void {
+    const message = decodeCheckMessage(bytes);
     const { groupId, index, term } = message;
     const slot = this.deps.replicas.get(groupId);
     if (message.kind === 'digestRequest') {

@@ -47,10 +47,6 @@ export type CheckMessage = { readonly groupId: number; readonly term: number; re
 const KINDS = ['digestRequest', 'digestReply', 'finding', 'clean'] as const;
 const OUTCOMES = ['digest', 'unreadable', 'skipped', 'absent'] as const;
 
-export function isCheckMessage(bytes: Buffer): boolean {
-  return bytes[0] === TAG;
-}
-
 export function encodeCheckMessage(message: CheckMessage): Buffer {
   const out = new ByteWriter().u8(TAG).u8(KINDS.indexOf(message.kind));
   out.varint(message.groupId).varint(message.term).varint(message.index);

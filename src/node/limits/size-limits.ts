@@ -67,6 +67,10 @@ export class SizeLimits {
     }
   }
 
+  onMessage(message: Buffer): void {
+    this.onReports(decodeUsageMessage(message));
+  }
+
   /** Ignores the reports of deposed leaders. */
   onReports(reports: readonly SlotUsageReport[]): void {
     const expiresAtMs = this.env.monotonicMs() + REPORT_LIFETIME_MS;
@@ -75,7 +79,11 @@ export class SizeLimits {
         this.reports.set(report.groupId, { ...report, expiresAtMs });
   }
 
-  /** Must be called whenever the topology has changed. It then repeats for as long as some table has a limit. */
+  topologyChanged(): void {
+    this.update();
+  }
+
+  /** Repeats for as long as some table has a limit. */
   update(): void {
     this.timer?.cancel();
     const { topology } = this.node.publishedTopology();
@@ -124,7 +132,7 @@ export class SizeLimits {
     this.lastMessage = message;
     this.resendAtMs = nowMs + RESEND_MS;
     // If this node loses a leadership, it must not fall back on a report from before that leadership.
-    this.onReports(decodeUsageMessage(message)!);
+    this.onMessage(message);
     for (const { nodeId } of this.node.publishedTopology().topology.nodes)
       if (nodeId !== this.node.nodeId) this.transport.send(nodeId, 'control', message);
   }

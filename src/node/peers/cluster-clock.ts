@@ -9,7 +9,7 @@
  */
 import { CLUSTER_CLOCK_LEVEL } from '../../cluster/features.js';
 import type { NodeInfo } from '../../cluster/topology.js';
-import { type ClockMessage, encodeClockMessage } from '../../rpc/codec/clock-codec.js';
+import { type ClockMessage, decodeClockMessage, encodeClockMessage } from '../../rpc/codec/clock-codec.js';
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import {
@@ -126,7 +126,8 @@ export class ClusterClock {
     if (this.isEnabled) this.probe(peer);
   }
 
-  onMessage(from: NodeId, message: ClockMessage): void {
+  onMessage(from: NodeId, bytes: Buffer): void {
+    const message = decodeClockMessage(bytes);
     if (message.kind === 'reply') return this.addSample(from, message.sentMs, message.wallMs);
     if (message.kind === 'probe') return this.onProbe(from, message.sentMs);
     this.samples.delete(from);

@@ -12,7 +12,7 @@
  * for slots that have keys with an expiry.
  */
 
-import { encodeHeartbeat, type HeartbeatFrame, type SlotTime } from '../../rpc/codec/heartbeat-codec.js';
+import { decodeHeartbeat, encodeHeartbeat, type SlotTime } from '../../rpc/codec/heartbeat-codec.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import { STALL_MS_MAX } from '../../slot/model/long-running-commands.js';
@@ -50,11 +50,12 @@ export class HeartbeatContent {
     return encodeHeartbeat({ space, stopping, busyMs, times: this.takeDueSlotTimes() });
   }
 
-  onHeartbeat(
+  onMessage(
     peer: NodeId,
-    frame: HeartbeatFrame,
+    message: Buffer,
     nodeHeartbeat: Pick<NodeHeartbeat, 'onHeartbeat' | 'mayReadStaleMessages'>,
   ): void {
+    const frame = decodeHeartbeat(message);
     if (frame.busyMs > 0) this.replicas.peerBusy(peer, frame.busyMs);
     this.replicas.diskPressure.onPeerReport(peer, frame.space);
     nodeHeartbeat.onHeartbeat(peer, frame);

@@ -46,7 +46,7 @@ export class Outbox {
   private readonly waiting: PeerBatches[] = [];
 
   constructor(
-    private readonly transport: PeerTransport,
+    private readonly transport: Pick<PeerTransport, 'send'>,
     private readonly codec: RaftCodec,
   ) {}
 

@@ -2,8 +2,9 @@
  * Reports the status of this node's replicas to the placement manager (PM), both periodically and shortly
  * after a leadership change. Every report is complete, so a lost report does no harm.
  */
+
 import type { Mismatch } from '../../cluster/consistency.js';
-import type { NodeReport, ReplicaReport } from '../../cluster/topology.js';
+import type { NodeReport, PlacementClient, ReplicaReport } from '../../cluster/topology.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import { formatInterval } from '../../slot/model/position.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -11,16 +12,23 @@ import type { NodeSlot } from '../node-slot.js';
 import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import type { Replicas } from '../replicas/replicas.js';
 import { toReportedConfiguration } from '../topology/members.js';
+import type { TopologyView } from '../topology/topology-view.js';
+import { findUnresolvedTables } from '../txn/dropping-tables.js';
 import type { HealthMonitor } from './health-monitor.js';
 import { type SlotSize, SlotSizes } from './slot-sizes.js';
 
 export interface ReporterDeps {
-  readonly replicas: Pick<Replicas, 'all' | 'slotCount' | 'trackActiveReplicas' | 'lostMembers'>;
+  readonly replicas: Replicas;
   readonly engine: Engine;
-  mismatches?(): readonly Mismatch[];
-  nodeInfo(): Omit<NodeReport, 'replicas' | 'damaged' | 'health'>;
-  health(): Pick<HealthMonitor, 'sample' | 'report'>;
-  send(report: NodeReport): void;
+  readonly pid: number;
+  readonly node: {
+    readonly nodeId: number;
+    readonly checker: { readonly mismatches: readonly Mismatch[] };
+    readonly health: Pick<HealthMonitor, 'sample' | 'report'>;
+    readonly placement: PlacementClient | undefined;
+    readonly placementUp: boolean;
+    publishedTopology(): TopologyView;
+  };
 }
 
 /**
@@ -61,14 +69,14 @@ export class Reporter {
 
   private schedulePeriodicReport(): void {
     this.timer = this.env.after(this.intervalMs, () => {
-      this.deps.health().sample();
+      this.deps.node.health.sample();
       this.report();
       this.schedulePeriodicReport();
     });
   }
 
   /** Schedules an early report. Called when a replica has changed. */
-  soon(): void {
+  slotChanged(): void {
     this.cachedReplicaReports = undefined;
     this.sendSoon();
   }
@@ -77,7 +85,7 @@ export class Reporter {
    * Schedules an early report for a new topology. Most topology changes affect no local replica, so the
    * cached replica list is reused.
    */
-  epochChanged(): void {
+  topologyChanged(): void {
     this.sendSoon();
   }
 
@@ -96,14 +104,22 @@ export class Reporter {
   }
 
   private send(): void {
+    const { replicas, node, pid } = this.deps;
     if (this.closed) return;
-    const { replicas } = this.deps;
     if (this.cachedReplicaReports?.length !== replicas.slotCount)
       this.cachedReplicaReports = this.replicaReports();
-    const mismatches = this.deps.mismatches?.() ?? [];
-    const nodeInfo = { ...this.deps.nodeInfo(), ...(mismatches.length > 0 && { mismatches }) };
-    const [corrupt, health] = [replicas.lostMembers(), this.deps.health().report()];
-    this.deps.send({ ...nodeInfo, damaged: corrupt, health, replicas: this.cachedReplicaReports });
+    if (!node.placementUp) return;
+    const { mismatches } = node.checker;
+    node.placement?.report({
+      nodeId: node.nodeId,
+      epoch: node.publishedTopology().epoch,
+      pid,
+      unresolvedTableIds: findUnresolvedTables(node.publishedTopology(), replicas),
+      ...(mismatches.length > 0 && { mismatches }),
+      damaged: replicas.lostMembers(),
+      health: node.health.report(),
+      replicas: this.cachedReplicaReports,
+    });
   }
 
   private replicaReports(): readonly ReplicaReport[] {

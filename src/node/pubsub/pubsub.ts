@@ -46,13 +46,7 @@ import {
   TrackingTable,
   type TrackingTableSettings,
 } from './tracking-table.js';
-import {
-  decodePubSubFrame,
-  encodePubSubFrame,
-  isPubSubFrame,
-  type PubSubFrame,
-  type TopicChange,
-} from './wire.js';
+import { decodePubSubFrame, encodePubSubFrame, type PubSubFrame, type TopicChange } from './wire.js';
 
 export interface PubSubNode {
   readonly nodeId: NodeId;
@@ -281,8 +275,8 @@ export class PubSub {
     this.trackingTable.invalidateAll();
   }
 
-  /** Called when the topology changes. `nodes` lists all current nodes of the cluster. */
-  topologyChanged(nodes: readonly { readonly nodeId: NodeId }[]): void {
+  topologyChanged(view: { topology: { nodes: readonly { nodeId: NodeId }[] } }): void {
+    const { nodes } = view.topology;
     const nodeIds = new Set(nodes.map(({ nodeId }) => nodeId));
     // A new node may send its topics before it appears in this node's topology, so only former members are dropped.
     for (const known of this.memberIds) {
@@ -319,14 +313,8 @@ export class PubSub {
     if (this.isEnabled) this.sendFrame(peer, 'request', { kind: 'classes', atMs, letters: events.text });
   }
 
-  /** Handles a message from another node. Returns false if it is not a Pub/Sub frame. */
-  received(from: NodeId, stream: StreamKind, message: Buffer): boolean {
-    if ((stream !== 'request' && stream !== 'reply') || !isPubSubFrame(message)) return false;
-    this.handleFrame(from, decodePubSubFrame(message));
-    return true;
-  }
-
-  private handleFrame(from: NodeId, frame: PubSubFrame): void {
+  onMessage(from: NodeId, message: Buffer): void {
+    const frame = decodePubSubFrame(message);
     switch (frame.kind) {
       case 'topics':
         this.updatePeerTopics(from, frame.isFirst, frame.changes);

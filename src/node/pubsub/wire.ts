@@ -98,10 +98,6 @@ const KINDS: readonly PubSubFrame['kind'][] = [
   'sequenced',
 ];
 
-export function isPubSubFrame(bytes: Buffer): boolean {
-  return bytes[0] === TAG;
-}
-
 export function encodePubSubFrame(frame: PubSubFrame): Buffer {
   const size =
     ('topic' in frame ? frame.topic.length : 0) + ('payload' in frame ? frame.payload.length : 0) + 64;

@@ -37,7 +37,7 @@ export interface GroupMaintenanceDeps {
   readonly leaders: LeaderCache;
   readonly forwarder: Forwarder;
   /** Schedules an early report to the placement manager. */
-  readonly reporter: { soon(): void };
+  readonly reporter: { slotChanged(): void };
 }
 
 export class GroupMaintenance {
@@ -50,7 +50,7 @@ export class GroupMaintenance {
     const desired = (groupId: number): readonly MemberId[] | undefined =>
       node.publishedTopology().desired(groupId);
     const aliveMs = node.settings.slot.raft.electionTimeoutMs;
-    const onSettled = (): void => reporter.soon();
+    const onSettled = (): void => reporter.slotChanged();
     this.membershipChanger = new MembershipChanger({
       env,
       replicas,

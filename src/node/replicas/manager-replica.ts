@@ -39,6 +39,8 @@ export interface ManagerReplicaDeps {
    * leader has recorded the new one.
    */
   announcedManagerAddress?(nodeId: number): string | undefined;
+  /** Called when a peer that runs the built-in PM has gone down or come back. */
+  onLivenessChanged?(address: string, isDown: boolean): void;
 }
 
 /** Timeout for PM's requests to its metadata slot. After a timeout, the outcome of a write is unknown. */
@@ -129,8 +131,21 @@ export class ManagerReplica implements MetadataSlot {
     return outcome.kind === 'done';
   }
 
+  peerUp(peer: number): void {
+    this.reportLiveness(peer, false);
+  }
+
+  peerDown(peer: number): void {
+    this.reportLiveness(peer, true);
+  }
+
+  private reportLiveness(peer: number, isDown: boolean): void {
+    const address = this.groupId === undefined ? undefined : this.deps.topology().managerAddress(peer);
+    if (address !== undefined) this.deps.onLivenessChanged?.(address, isDown);
+  }
+
   /** Must be called whenever any replica on this node has changed. */
-  onSlotChanged(slot: NodeSlot): void {
+  slotChanged(slot: NodeSlot): void {
     if (this.onChange !== undefined && slot.descriptor.groupId === this.groupId) this.onChange();
   }
 

@@ -24,7 +24,6 @@ import type { MemberId, Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import { lacksSplitRecord, type StoredState } from '../../slot/checkpoint/stored-states.js';
-import type { DigestCommand } from '../../slot/model/internal-commands.js';
 import type { Interval } from '../../slot/model/position.js';
 import {
   decodeDescriptor,
@@ -43,7 +42,6 @@ import { isCorruption } from '../../storage/corruption.js';
 import { DISK_CRITICAL, DISK_OK } from '../../storage/disk-space.js';
 import { invariant, unreachable } from '../../util/assert.js';
 import type { NodeSlot } from '../node-slot.js';
-import type { DistTxn } from '../routing/dist-txn.js';
 import type { Leadership, LocalSlots, RemovalProof } from '../routing/forwarder.js';
 import type { Payload } from '../routing/payload.js';
 import { initializeSplitLog, SplitMergeApplier } from '../splits/split-merge-applier.js';
@@ -63,26 +61,7 @@ import { UnidentifiedReplicas } from './unidentified-replicas.js';
 import { WakeQueue } from './wake-queue.js';
 import { WriteOutcomes } from './write-outcomes.js';
 
-/**
- * Handles the requests of cross-slot transactions that no slot can execute on its own
- * (`node/txn/dist-txn-manager.ts`).
- */
-export interface DistTxnDriver {
-  begin(groupId: number, request: SlotRequest<Reply, Payload>, distTxn: DistTxn, expectedTerm: number): void;
-  checkTxnStatus(groupId: number, request: SlotRequest<Reply>, txnId: string, expectedTerm: number): void;
-}
-
 export class Replicas implements LocalSlots, ReplicaOwner {
-  /**
-   * Set by the node before it accepts requests. It is not a constructor argument because the driver itself
-   * depends on `Replicas`.
-   */
-  distTxns!: DistTxnDriver;
-  /**
-   * Computes digests for the consistency check (`node/consistency/local-digests.ts`). Set by the node before
-   * it opens any replica.
-   */
-  digests: { entryApplied(slot: NodeSlot, step: DigestCommand): void } | undefined;
   /** The quarantined replicas. Each stays on disk until its group has removed it. */
   readonly corrupt: CorruptReplicas;
   readonly retiredLogs: RetiredLogs;
@@ -222,7 +201,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
       case 'handoverDue':
         return this.splitMergeApplier.apply(slot);
       case 'digestDue':
-        return this.digests?.entryApplied(slot, event.command);
+        return this.deps.digestDue(slot, event.command);
       case 'writesLost':
         return this.lostWriteStats.onWritesLost(slot, event.count);
       case 'rolledBack':
@@ -326,10 +305,10 @@ export class Replicas implements LocalSlots, ReplicaOwner {
 
   execute(groupId: number, incoming: SlotRequest<Reply, Payload>, expectedTerm: number): void {
     const { body } = incoming;
-    if (body.kind === 'distTxn') return this.distTxns.begin(groupId, incoming, body, expectedTerm);
+    if (body.kind === 'distTxn') return this.deps.distTxns().begin(groupId, incoming, body, expectedTerm);
     const request = incoming as SlotRequest<Reply>;
     if (body.kind === 'step' && body.command.kind === 'isOpen' && request.kind === 'write')
-      return this.distTxns.checkTxnStatus(groupId, request, body.command.txnId, expectedTerm);
+      return this.deps.distTxns().checkTxnStatus(groupId, request, body.command.txnId, expectedTerm);
     const slot = this.byGroup.get(groupId);
     // A follower without disk space falls behind, so other replicas must serve the reads.
     const isLagging = request.allowFollowerRead && this.diskPressure.localSpace >= DISK_CRITICAL;

@@ -236,8 +236,10 @@ export class Forwarder {
     return { kind: 'outcomes', requestId: query.origin, verdicts };
   }
 
-  /** Queries a peer for a group's leader. `onReply` is never called if no reply arrives in time. */
+  /** Asks any node for a group's leader. `onReply` is never called if no reply arrives in time. */
   queryLeader(peer: NodeId, groupId: number, onReply: (leader: Leadership) => void): void {
+    // In a single-member group, only the local replica knows the leader.
+    if (peer === this.cluster.nodeId) return onReply(this.local.leadership(groupId));
     const requestId = ++this.nextRequestId;
     if (!this.transport.send(peer, 'request', encodeRequest({ kind: 'leader', requestId, groupId }))) return;
     this.leaderQueries.set(requestId, onReply);

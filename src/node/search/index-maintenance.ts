@@ -22,7 +22,7 @@ export class IndexMaintenance {
   constructor(private readonly env: Env) {}
 
   /** Must be called whenever the slot has applied an entry, or its role has changed. */
-  onSlotChanged(slot: NodeSlot): void {
+  slotChanged(slot: NodeSlot): void {
     if (slot.state.internal.get(INDEX_RECORD) === undefined) return;
     if (!slot.isLeader) slot.state.postings.dropDerived();
     if (!this.running.has(slot) && this.hasWork(slot)) void this.run(slot);

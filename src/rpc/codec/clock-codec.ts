@@ -25,9 +25,7 @@ export function encodeClockMessage(message: ClockMessage): Buffer {
   return out.finish();
 }
 
-/** Decodes a clock message. Returns undefined for any other message on the control stream. */
-export function decodeClockMessage(bytes: Buffer): ClockMessage | undefined {
-  if (bytes[0] !== CLOCK_TAG) return undefined;
+export function decodeClockMessage(bytes: Buffer): ClockMessage {
   const input = new ByteReader(bytes.subarray(1));
   const kind = KINDS[input.u8()];
   if (kind === undefined) throw new FormatError('unknown kind of clock message');

@@ -10,12 +10,11 @@
  *   absent.
  * - The pairs are the current times of slots that have a replica on the node
  *   (`node/peers/heartbeat-content.ts`).
- *
- * Raft messages on the same stream start with their version, which is never 0 (`raft-codec.ts`).
  */
+import { tagOf } from '../../cluster/peer-messages.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 
-const HEARTBEAT_TAG = 0;
+const HEARTBEAT_TAG = tagOf('heartbeat');
 
 /**
  * The current time of one slot (a shard), which is identified by its Raft group. Each slot has its own clock
@@ -44,9 +43,7 @@ export function encodeHeartbeat({ space, stopping, busyMs, times }: HeartbeatFra
   return out.finish();
 }
 
-/** Decodes a heartbeat. Returns undefined for any other message on the control stream. */
-export function decodeHeartbeat(message: Buffer): HeartbeatFrame | undefined {
-  if (message[0] !== HEARTBEAT_TAG) return undefined;
+export function decodeHeartbeat(message: Buffer): HeartbeatFrame {
   const space = message[1];
   if (space === undefined) throw new FormatError('heartbeat is missing the disk space field');
   const input = new ByteReader(message.subarray(HEADER_BYTES));

@@ -19,6 +19,7 @@
  * left to Raft.
  */
 
+import { tagOf } from '../../cluster/peer-messages.js';
 import type { Configuration, Entry, MemberId, Message, SnapshotMetadata } from '../../raft/message.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { plural } from '../../util/plural.js';
@@ -45,7 +46,7 @@ export interface RaftCodec {
   decodeFrames(bytes: Buffer): GroupMessage[];
 }
 
-const CODEC_VERSION = 1;
+const CODEC_VERSION = tagOf('raft');
 
 /** Size of the cache of encoded runs. It is enough for what one iteration of the Raft scheduler sends. */
 const RUN_CACHE_BYTES_MAX = 2 * 1024 * 1024;

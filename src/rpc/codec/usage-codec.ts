@@ -5,11 +5,13 @@
  * The message is `u8 0x57`, followed by `varint groupId | varint measuredBytes | varint keys | varint bytes |
  * varint term | string range` for each slot. Below feature level 8, the tag is 0x55 and each slot ends after `keys`.
  */
+
 import { MEASURED_USAGE_LEVEL } from '../../cluster/features.js';
+import { tagOf } from '../../cluster/peer-messages.js';
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 
-const SHORT_USAGE_TAG = 0x55;
-const USAGE_TAG = 0x57;
+const SHORT_USAGE_TAG = tagOf('shortUsage');
+const USAGE_TAG = tagOf('usage');
 
 export interface SlotUsageReport {
   readonly groupId: number;
@@ -33,10 +35,8 @@ export function encodeUsageMessage(reports: readonly SlotUsageReport[], featureL
   return out.finish();
 }
 
-/** Decodes a usage message. Returns undefined for any other message on the control stream. */
-export function decodeUsageMessage(message: Buffer): readonly SlotUsageReport[] | undefined {
+export function decodeUsageMessage(message: Buffer): readonly SlotUsageReport[] {
   const tag = message[0];
-  if (tag !== USAGE_TAG && tag !== SHORT_USAGE_TAG) return undefined;
   const input = new ByteReader(message, 1);
   const reports: SlotUsageReport[] = [];
   while (input.remaining > 0) {

@@ -17,10 +17,11 @@
  * nothing more arrives from the old connection. Each stream's send queue is limited, and `send` returns false
  * when it is full. Control messages are never dropped from a connection that stays up.
  */
+import type { StreamKind } from '../../cluster/peer-messages.js';
 import type { Boot } from '../../cluster/topology.js';
 
 export type NodeId = number;
-export type StreamKind = 'control' | 'sync' | 'ack' | 'request' | 'reply' | 'snapshot' | 'snapshotAck';
+export type { StreamKind };
 /** The kinds of stream that carry responses, on the gRPC calls that the peer dialed. */
 export type ResponseStreamKind = 'ack' | 'reply' | 'snapshotAck';
 export type DialedStreamKind = Exclude<StreamKind, ResponseStreamKind>;

@@ -7,14 +7,12 @@
  * the replicas, and `pending-work.ts` checks that nothing hangs.
  */
 
+import { identifyMessage } from '../../../src/cluster/peer-messages.js';
 import type { NodeSettings } from '../../../src/node/config/settings.js';
 import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { NodeObserver } from '../../../src/node/runtime.js';
 import type { Message } from '../../../src/raft/message.js';
-import { decodeClockMessage } from '../../../src/rpc/codec/clock-codec.js';
-import { decodeHeartbeat } from '../../../src/rpc/codec/heartbeat-codec.js';
 import type { RaftCodec } from '../../../src/rpc/codec/raft-codec.js';
-import { decodeUsageMessage } from '../../../src/rpc/codec/usage-codec.js';
 import type { StreamKind } from '../../../src/rpc/transport/transport.js';
 import { decodeSnapshotAck, decodeSnapshotMessage } from '../../../src/slot/snapshot/codec.js';
 import type { Owner } from '../scheduler.js';
@@ -53,8 +51,6 @@ export interface InvariantDeps {
   /** Called when a node sends a Raft message, whether or not it is delivered. */
   readonly messageSent?: (groupId: number, message: Message) => void;
 }
-
-const RAFT_STREAMS: ReadonlySet<StreamKind> = new Set(['control', 'sync', 'ack']);
 
 export class Invariants {
   readonly ledger: Ledger;
@@ -130,12 +126,7 @@ export class Invariants {
     const { reporter } = this.deps;
     if (stream === 'snapshot') reporter.counted(`snapshot ${decodeSnapshotMessage(bytes).kind}`);
     if (stream === 'snapshotAck') reporter.counted(`snapshot ${decodeSnapshotAck(bytes).kind}`);
-    if (!RAFT_STREAMS.has(stream)) return;
-    if (
-      decodeHeartbeat(bytes) !== undefined ||
-      (decodeClockMessage(bytes) ?? decodeUsageMessage(bytes)) !== undefined
-    )
-      return;
+    if (identifyMessage(stream, bytes) !== 'raft') return;
     for (const { groupId, message } of this.deps.codec.decodeFrames(bytes)) {
       this.durability.messageSent(groupId, message);
       this.promotions.messageSent(groupId, message);

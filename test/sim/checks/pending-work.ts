@@ -14,8 +14,8 @@ export function pendingWork(node: Node): readonly string[] {
     if (count > 0) found.push(`${count} ${what}`);
   };
   note('forwarded requests', node['forwarder']['outstanding'].size);
-  note('batches being written to disk', node['scheduler']['batchesInFlight']);
-  note('slots that wait to propose', node['scheduler']['waitingToPropose'].size);
+  note('batches being written to disk', node['store']['scheduler']['batchesInFlight']);
+  note('slots that wait to propose', node['store']['scheduler']['waitingToPropose'].size);
   note('cross-slot transactions in progress', node['distTxns']['inProgress'].size);
   for (const slot of node.replicas.all) {
     const { groupId } = slot.descriptor;

@@ -1,0 +1,35 @@
+/**
+ * The table of messages between nodes. A message is identified by its stream (`rpc/transport/transport.ts`) and its
+ * first byte, the *tag*. The compiler rejects a tag that a stream has twice, and a message that has no handler in
+ * `node/node.ts`. Released entries must never change.
+ */
+import { invariant } from '../util/assert.js';
+import { FormatError } from '../util/bytes.js';
+
+export const PEER_MESSAGES = {
+  control: { 0: 'heartbeat', 1: 'raft', 80: 'clock', 85: 'shortUsage', 87: 'usage' },
+  sync: { 1: 'raft' },
+  ack: { 1: 'raft' },
+  request: { 1: 'request', 80: 'pubsub', 86: 'consistency' },
+  reply: { 1: 'reply', 80: 'pubsub', 86: 'consistency' },
+  snapshot: { 1: 'snapshot' },
+  snapshotAck: { 1: 'snapshotAck' },
+} as const;
+
+export type StreamKind = keyof typeof PEER_MESSAGES;
+type Values<T> = T extends unknown ? T[keyof T] : never;
+export type PeerMessageName = Values<Values<typeof PEER_MESSAGES>>;
+
+export function identifyMessage(stream: StreamKind, message: Buffer): PeerMessageName {
+  const names: Partial<Record<number, PeerMessageName>> = PEER_MESSAGES[stream];
+  const name = names[message[0]!];
+  if (name === undefined) throw new FormatError(`unknown message tag ${message[0]} on the ${stream} stream`);
+  return name;
+}
+
+export function tagOf(name: PeerMessageName): number {
+  const entries = Object.values(PEER_MESSAGES).flatMap((names) => Object.entries(names));
+  const [tag, other] = new Set(entries.filter((entry) => entry[1] === name).map((entry) => entry[0]));
+  invariant(other === undefined, 'a peer message has two tags', { name });
+  return Number(tag);
+}
