@@ -238,7 +238,6 @@ export const FAULT_FREE_SCENARIO: Scenario = {
       slotDirtyBytesMax: 1024 * KIB,
       dirtyBytesTarget: 1024 * KIB,
       dirtyBytesMax: 4096 * KIB,
-      gcPauseMs: 0,
     },
     snapshot: {
       chunkBytes: 256,

@@ -439,6 +439,5 @@ function checkpointSettings(random: Random): CheckpointSettings {
     ...{ checkpointIntervalMs, checkpointBytesMax, slotDirtyBytesMax: checkpointBytesMax },
     dirtyBytesTarget: pick(random, [4 * KIB, 1024 * KIB]),
     dirtyBytesMax: pick(random, [16 * KIB, 4096 * KIB]),
-    gcPauseMs: 0,
   };
 }

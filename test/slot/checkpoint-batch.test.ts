@@ -87,7 +87,7 @@ test('a partially written state is garbage collected after a power loss, even if
     const { byReplica } = await harness.tasks.until(readStoredStates(harness.engine));
     // The root switch was in flight and survived the crash, so the state belongs to the replica.
     if (byReplica.size > 0) return;
-    for (let round = 0; round < 3; round++) await harness.tasks.until(harness.checkpointer.runRound());
+    for (let round = 0; round < 3; round++) await harness.collectGarbage();
     const everything = { from: stateRange(1).from, to: Buffer.alloc(5, 0xff) };
     const left = await harness.tasks.until(readAllRows(harness.engine, everything));
     assert.deepEqual(left, [], `power loss after ${crashAfter} batches`);

@@ -1,4 +1,6 @@
 /** Test harness for `PageGc`: an engine that holds the pages of deleted large keys. */
+import { silentLog } from '../../src/runtime/env.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
 import { PageGc, type PageGcTarget } from '../../src/slot/checkpoint/page-gc.js';
 import { stateRange } from '../../src/slot/model/key-encoding.js';
 import { pageKey, reclaimKey } from '../../src/slot/model/page-keys.js';
@@ -17,7 +19,8 @@ export const range = (first: number, last: number): number[] =>
 export class PageGcHarness {
   readonly engine = new MemoryEngine();
   readonly states: PageGcTarget[] = [];
-  private readonly gc = new PageGc(this.engine);
+  private readonly jobs = systemEnv(silentLog).jobs;
+  readonly gc = new PageGc(this.engine, (work) => work());
 
   async add(stateId: number, generations: number, pagesEach = PAGES): Promise<void> {
     this.states.push({ stateId, pages: new PagePool() });
@@ -39,12 +42,14 @@ export class PageGcHarness {
   }
 
   /** Runs a round that has time for `steps` steps. Calls `onStep` before each step. */
-  round(steps: number, onStep: () => void = () => {}): Promise<void> {
+  async round(steps: number, onStep: () => void = () => {}): Promise<void> {
     let left = steps;
-    return this.gc.runRound(this.states, async () => {
-      onStep();
+    for (const state of this.states) this.gc.add(state);
+    const isNeeded = (): boolean => {
+      if (this.states.some(({ pages }) => pages.isBeingReclaimed)) onStep();
       return left-- > 0;
-    });
+    };
+    await this.jobs.run({ kind: 'page-gc', isNeeded }, (job) => this.gc.collect(job));
   }
 
   /** Returns how many rounds of `steps` steps it takes to delete all rows of the state. */

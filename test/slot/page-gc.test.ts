@@ -1,9 +1,13 @@
 /**
  * Tests page garbage collection: all pages of deleted large keys are removed, and no slot starves the others.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { pageWrites } from '../../src/slot/checkpoint/checkpoint-batch.js';
 import { createGeneration } from '../../src/slot/model/value-body.js';
+import { PagePool } from '../../src/slot/state/pool/page-pool.js';
+import { EMPTY_ENGINE_STATS } from '../../src/storage/engine/engine.js';
 import { PAGES, PageGcHarness, range } from './page-gc-harness.js';
 
 test('a slot with much garbage does not starve other slots', async () => {
@@ -11,7 +15,7 @@ test('a slot with much garbage does not starve other slots', async () => {
   await harness.add(1, 20);
   await harness.add(2, 1);
   await harness.add(3, 1);
-  for (let round = 0; round < 8; round++) await harness.round(1);
+  await harness.round(8);
   assert.equal(await harness.countRows(2), 0);
   assert.equal(await harness.countRows(3), 0);
   assert.ok((await harness.countRows(1)) > 10 * PAGES);
@@ -86,4 +90,37 @@ test('mayHaveGarbage is true from the deletion of a generation until its last ro
   assert.ok(seen.length >= 7, 'the flag was sampled during the round');
   assert.ok(seen.slice(4, -1).every(Boolean));
   assert.equal(seen.at(-1), false);
+});
+
+test('one large deletion never slows writers down, but further garbage does while the engine grows', async () => {
+  const harness = new PageGcHarness();
+  const stats = { ...EMPTY_ENGINE_STATS };
+  Object.assign(harness.engine, { stats: () => stats });
+  await harness.add(1, 3);
+  await harness.round(1);
+  assert.equal(harness.gc.debt, 0);
+  stats.valueLogBytes = 2 ** 30;
+  assert.equal(harness.gc.debt, 1);
+  harness.states[0]!.pages.mayHaveReclaimRows = true;
+  assert.equal(harness.gc.debt, 2);
+  await harness.round(10);
+  assert.equal(harness.gc.debt, 0);
+});
+
+test('a sweep stops when its state is replaced', async () => {
+  const harness = new PageGcHarness();
+  await harness.add(1, 3);
+  await harness.round(1);
+  const rows = await harness.countRows(1);
+  Object.assign(harness.states[0]!, { stateId: 2 });
+  await harness.round(10);
+  assert.equal(await harness.countRows(1), rows);
+});
+
+test('a checkpoint deletes the pages of a small generation, and writes a reclaim row for a large one', () => {
+  const pages = new PagePool();
+  pages.retire(createGeneration(1, 0, 5), 3);
+  pages.retire(createGeneration(2, 0, 5), 1000);
+  const kinds = [...pageWrites(1, pages.freeze(), false)].map(({ kind }) => kind);
+  assert.deepEqual(kinds, ['delete', 'delete', 'delete', 'put']);
 });

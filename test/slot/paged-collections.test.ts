@@ -478,9 +478,7 @@ test('a command on cold pages reruns once per tree level, not once per page', as
 
 test('a huge key is deleted at once and can be recreated while its pages are collected in steps, across power losses', async () => {
   const harness = new StateHarness(seededRandom(8), TINY, testMachine);
-  // A negative target makes every round run exactly one garbage collection step.
-  const settings = { ...CHECKPOINT, dirtyBytesTarget: -1 };
-  await harness.open(settings);
+  await harness.open();
   const entry = (line: string) =>
     harness.append({
       featureLevel: 1,
@@ -501,11 +499,14 @@ test('a huge key is deleted at once and can be recreated while its pages are col
   await entry('rpush l a b c d e f');
   const own = '["a", "b", "c", "d", "e", "f"]';
   let rounds = 0;
-  for (; harness.state.pages.mayHaveReclaimRows || harness.state.hasUnwritten; rounds++) {
+  for (; harness.state.pages.mayHaveGarbage || harness.state.hasUnwritten; rounds++) {
     assert.ok(rounds < 50, 'garbage collection does not finish');
     await harness.tasks.until(harness.checkpointer.runRound());
+    const { stats } = harness.env.jobs.queues.get('page-gc')!;
+    const lastStep = stats.steps + 1;
+    while (harness.state.pages.isBeingReclaimed && stats.steps <= lastStep) await harness.tasks.runOne();
     assert.equal(await harness.read('lrange l 0 -1'), own);
-    if (rounds % 2 === 0) await harness.restart(true, settings);
+    if (rounds % 2 === 0) await harness.restart(true);
   }
   assert.ok(rounds > 2, 'garbage collection did not run in steps');
   harness.state.evict(0);

@@ -12,7 +12,7 @@ import type { CommandBatch } from '../../src/slot/model/request-body.js';
 import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
 import { runs } from '../property-runs.js';
-import { CHECKPOINT, StateHarness } from './state-harness.js';
+import { StateHarness } from './state-harness.js';
 import { argv, Model, show } from './tiny-machine.js';
 
 const KEYS = 24;
@@ -143,7 +143,7 @@ class Scenario {
    */
   private async assertNoLeakedRows(): Promise<void> {
     const { harness, model } = this;
-    for (let round = 0; round < 10; round++) await harness.tasks.until(harness.checkpointer.runRound());
+    for (let round = 0; round < 10; round++) await harness.collectGarbage();
     const range = { from: Buffer.alloc(0), to: Buffer.alloc(4, 0xff) };
     const found = await harness.tasks.until(readAllRows(harness.engine, range));
     const own = found.filter(([key]) => key.readUInt32BE() !== 0);
@@ -287,11 +287,9 @@ test('expired keys beyond the limit of one entry are hidden immediately and remo
   assert.equal(harness.state.expiry.nextMs, Infinity);
 });
 
-test('garbage collection yields to dirty data, and resumes after a crash', async () => {
+test('garbage collection runs in steps, reports its backlog, and resumes after a crash', async () => {
   const harness = new StateHarness(seededRandom(11));
-  // A negative target makes every round do the minimum of garbage collection.
-  const busy = { ...CHECKPOINT, dirtyBytesTarget: -1 };
-  await harness.open(busy);
+  await harness.open();
   const commands = Array.from({ length: 2500 }, (_, i) => argv(`set k${i} v`));
   const append = (lines: Buffer[][]): Promise<string[][]> =>
     harness.append({
@@ -311,10 +309,18 @@ test('garbage collection yields to dirty data, and resumes after a crash', async
   assert.equal(await left(), 2501);
   await append([argv('clear')]);
   await round();
-  assert.equal(await left(), 1502);
+  const { engine } = harness;
+  const write = engine.write.bind(engine);
+  await harness.tasks.until(
+    new Promise<void>((resolve) => {
+      engine.write = (batch, options) => write(batch, options).then(resolve);
+    }),
+  );
+  assert.ok(harness.checkpointer.garbageBytes > 0);
   await harness.restart(true);
-  await round();
-  await round();
+  assert.equal(await left(), 1502);
+  await harness.collectGarbage();
+  assert.equal(harness.checkpointer.garbageBytes, 0);
   assert.equal(await left(), 1);
 });
 

@@ -1,10 +1,12 @@
-/** Tests how the space reclaimer paces the engine's background work, with a scripted engine and a manual clock. */
+/** Tests how the space reclaimer runs the engine's background work, with a scripted engine and a manual clock. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { JobScheduler } from '../../src/runtime/jobs/scheduler.js';
 import { SpaceReclaimer } from '../../src/slot/checkpoint/space-reclaimer.js';
+import { WritePressure } from '../../src/slot/checkpoint/write-pressure.js';
 import { EMPTY_ENGINE_STATS, type Engine, type ReclaimScope } from '../../src/storage/engine/engine.js';
 import { EngineReopened } from '../../src/storage/engine/reopening-engine.js';
-import { nextTurn } from '../storage/values/harness.js';
+import { immediateEnv, nextTurn } from '../storage/values/harness.js';
 
 const STEP_MS = 10;
 const REVIEW_INTERVAL_MS = 1000;
@@ -14,8 +16,8 @@ class Fixture {
   readonly scopes: ReclaimScope[] = [];
   readonly fatalErrors: unknown[] = [];
   readonly stats = { ...EMPTY_ENGINE_STATS };
-  /** Ends the current pause. */
-  resume: (() => void) | undefined;
+  readonly clock = { ...immediateEnv, monotonicMs: () => this.nowMs, cachedMonotonicMs: () => this.nowMs };
+  readonly env = { ...this.clock, jobs: new JobScheduler(this.clock) };
   readonly reclaimer: SpaceReclaimer;
 
   /** The engine's steps have the given outcomes. A full compaction lasts until they are used up. */
@@ -30,69 +32,76 @@ class Fixture {
       if (outcome instanceof Error) throw outcome;
       return outcome;
     };
-    const after = (_delayMs: number, run: () => void) => {
-      this.resume = run;
-      return { cancel: () => {} };
-    };
+    const idle = { debt: 0, collect: async () => {} };
     this.reclaimer = new SpaceReclaimer(
-      { monotonicMs: () => this.nowMs, after },
+      this.env,
       { reclaimSpace, stats: () => this.stats } as unknown as Engine,
+      { stateGc: idle, pageGc: idle },
       REVIEW_INTERVAL_MS,
       (error) => this.fatalErrors.push(error),
     );
   }
 
-  /** Returns the scopes of the steps that run before the reclaimer pauses or stops. */
-  async stepsAfter(action: () => void = () => this.reclaimer.wake()): Promise<ReclaimScope[]> {
+  /** Returns the scopes of the steps that run before the reclaimer stops. */
+  async stepsAfter(action: () => void = () => this.reclaimer.engineJob.wake()): Promise<ReclaimScope[]> {
     action();
     await nextTurn();
+    await this.reclaimer.engineJob.finished;
     return this.scopes.splice(0);
   }
 }
 
-test('steps are separated by pauses, and new work is looked for once per interval', async () => {
+test('new work is looked for once per interval, and in every step while disk space is low', async () => {
   const fixture = new Fixture([true, false]);
-  assert.deepEqual(await fixture.stepsAfter(), ['worthwhile']);
-  assert.deepEqual(await fixture.stepsAfter(), [], 'a round does not end the pause');
-  assert.deepEqual(await fixture.stepsAfter(fixture.resume), ['scheduled']);
+  assert.deepEqual(await fixture.stepsAfter(), ['worthwhile', 'scheduled']);
+  assert.deepEqual(await fixture.stepsAfter(), ['scheduled']);
   fixture.nowMs += REVIEW_INTERVAL_MS;
   assert.deepEqual(await fixture.stepsAfter(), ['worthwhile']);
-});
-
-test('steps run without pauses under garbage pressure, and while disk space is low', async () => {
-  const pressured = new Fixture([true, true]);
-  pressured.stats.garbagePressure = 0.5;
-  assert.deepEqual(await pressured.stepsAfter(), ['worthwhile', 'scheduled', 'scheduled']);
   const low = new Fixture([true, true]);
   low.reclaimer.setDiskLow(true);
-  assert.deepEqual(await low.stepsAfter(), ['all', 'deleted', 'deleted']);
+  low.reclaimer.engineJob.wake();
+  assert.equal(low.env.jobs.list()[0]!.debt, 1);
+  assert.deepEqual(await low.stepsAfter(() => {}), ['all', 'deleted', 'deleted']);
 });
 
-test('a full compaction ends the pause, and resolves only when it has finished', async () => {
-  const fixture = new Fixture([true, true, new EngineReopened(), true, false]);
-  await fixture.stepsAfter();
+test('debt beyond 1 slows writers down gradually, but never stops them or delays deletions on a full disk', async () => {
+  const fixture = new Fixture([]);
+  const pressure = new WritePressure(fixture.env, {});
+  const pressureAt = (debt: number, isDiskLow = false): number => {
+    fixture.nowMs += REVIEW_INTERVAL_MS;
+    fixture.stats.garbageDebt = debt;
+    return pressure.at(0, isDiskLow);
+  };
+  fixture.reclaimer.engineJob.wake();
+  assert.deepEqual(
+    [1, 1.1, 1.2, 2].map((debt) => pressureAt(debt).toFixed(3)),
+    ['0.000', '0.500', '0.750', '0.999'],
+  );
+  assert.equal(pressureAt(2, true), 0);
+  await fixture.reclaimer.close();
+});
+
+test('a full compaction survives a reopen, and resolves only when it has finished', async () => {
+  const fixture = new Fixture([true, new EngineReopened(), false, true, false]);
   let isDone = false;
   const compact = async (): Promise<void> => {
     await fixture.reclaimer.compactAll();
     isDone = true;
   };
-  assert.deepEqual(await fixture.stepsAfter(compact), ['all', 'scheduled']);
-  assert.equal(isDone, false, 'the reopen interrupted the compaction');
+  assert.deepEqual(await fixture.stepsAfter(compact), ['all', 'worthwhile', 'scheduled']);
+  assert.equal(isDone, false, 'the engine could not continue');
   assert.deepEqual(await fixture.stepsAfter(), ['scheduled', 'scheduled']);
   assert.equal(isDone, true);
   assert.deepEqual(fixture.fatalErrors, []);
 });
 
-test('closing ends the pause, and releases the callers of a compaction that cannot finish', async () => {
-  const paused = new Fixture([true, true]);
-  await paused.stepsAfter();
-  await paused.reclaimer.close();
-  assert.deepEqual(await paused.stepsAfter(), []);
+test('closing ends the jobs, and releases the callers of a compaction that cannot finish', async () => {
   const stuck = new Fixture([false, false]);
   const compaction = stuck.reclaimer.compactAll();
-  await nextTurn();
+  assert.deepEqual(await stuck.stepsAfter(() => {}), ['all']);
   await Promise.all([stuck.reclaimer.close(), compaction]);
-  assert.deepEqual(stuck.scopes, ['all']);
+  assert.deepEqual(await stuck.stepsAfter(), []);
+  assert.deepEqual(stuck.env.jobs.list(), []);
 });
 
 test('a failed step is fatal, and no other step follows', async () => {

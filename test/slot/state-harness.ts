@@ -32,7 +32,6 @@ export const CHECKPOINT: CheckpointSettings = {
   slotDirtyBytesMax: 1 << 20,
   dirtyBytesTarget: 1 << 20,
   dirtyBytesMax: 1 << 21,
-  gcPauseMs: 0,
 };
 
 /** Holds pending asynchronous operations and runs them one at a time, in random order. */
@@ -129,8 +128,16 @@ export class StateHarness implements CheckpointTarget {
 
   /** Simulates a process crash and restart. With `isPowerLoss`, unsynced writes are lost too. */
   async restart(isPowerLoss: boolean, settings = CHECKPOINT): Promise<string[][][]> {
+    void this.checkpointer.close();
     this.engine = isPowerLoss ? this.engine.crash(this.random) : this.engine.kill(this.random).reopen();
     return this.open(settings);
+  }
+
+  /** Runs a checkpoint round, and the garbage collection that follows it. */
+  async collectGarbage(): Promise<void> {
+    const { stateJob, pageJob } = this.checkpointer.space;
+    await this.tasks.until(this.checkpointer.runRound());
+    await this.tasks.until(Promise.all([stateJob.finished, pageJob.finished]));
   }
 
   /** Returns all rows of the state. */

@@ -25,7 +25,6 @@ const CHECKPOINTS = {
   slotDirtyBytesMax: DIRTY_BYTES_MAX,
   dirtyBytesTarget: DIRTY_BYTES_MAX,
   dirtyBytesMax: DIRTY_BYTES_MAX,
-  gcPauseMs: 0,
 };
 
 /** An empty directory, and an empty engine in it. */

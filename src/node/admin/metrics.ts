@@ -110,6 +110,11 @@ function engineMetrics(metric: AddMetric, node: Node): void {
     "Bytes by which LevelDB's levels exceed their target sizes",
     () => stats().compactionDebtBytes,
   );
+  metric(
+    'garbage_bytes',
+    'Estimated bytes of flushed data, unused pages and dead values that await garbage collection',
+    () => node.checkpointer.garbageBytes,
+  );
   metric('value_log_bytes', 'Size of the value log, which stores large values', () => stats().valueLogBytes);
   metric(
     'value_log_garbage_bytes',

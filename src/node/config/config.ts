@@ -10,10 +10,10 @@ import { DEFAULT_CONNECTION_LIMITS, DEFAULT_PARSER_LIMITS } from '../../resp/lim
 import { boundedDefaults } from '../../runtime/config.js';
 import { ADDRESS_PATTERN, HOST_PATTERN } from '../../runtime/config-parsing.js';
 import { memoryLimits } from '../../runtime/memory-limit.js';
-import { type CheckpointSettings, GC_STEPS_MAX } from '../../slot/checkpoint/checkpointer.js';
+import type { CheckpointSettings } from '../../slot/checkpoint/checkpointer.js';
 import { CHECKPOINT_DUE_FILL } from '../../slot/checkpoint/write-pressure.js';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '../../slot/snapshot/codec.js';
-import { VALUE_LOG_SETTINGS } from '../../storage/values/options.js';
+import { valueLogSettingsFor } from '../../storage/values/options.js';
 import { memoryDefaults } from './memory-defaults.js';
 import { sentinelSettings } from './sentinel-settings.js';
 import type { NodeSettings } from './settings.js';
@@ -453,7 +453,6 @@ function toCheckpointSettings(config: NodeConfig): CheckpointSettings {
     ...{ checkpointIntervalMs, checkpointBytesMax, dirtyBytesTarget },
     slotDirtyBytesMax: Math.max(checkpointBytesMax, dirtyBytesTarget / CHECKPOINT_DUE_FILL),
     dirtyBytesMax: dirtyBytesLimit(config),
-    gcPauseMs: checkpointIntervalMs / GC_STEPS_MAX / 2,
   };
 }
 
@@ -494,7 +493,7 @@ export function toNodeSettings(config: NodeConfig): NodeSettings {
       idleStepBytes: 16 * VERIFY_STEP_BYTES,
     },
     checkpoint: toCheckpointSettings(config),
-    valueLog: VALUE_LOG_SETTINGS,
+    valueLog: valueLogSettingsFor(config.freeBytesMin),
     binlog: {
       segmentBytes: config.segmentBytes,
       binlogBytesMax: config.binlogBytesMax,

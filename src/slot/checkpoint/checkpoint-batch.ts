@@ -168,8 +168,8 @@ class NewPages implements EngineBatch {
  * created and freed again is still deleted, because an earlier checkpoint attempt may have written it before
  * a crash.
  *
- * Each `retired` generation, whose key no longer uses it, gets a reclaim row, which schedules its pages for
- * garbage collection.
+ * Each `retired` generation, whose key no longer uses it, either loses its few pages or gets a reclaim row,
+ * which schedules them for garbage collection.
  */
 export function* pageWrites(
   stateId: number,
@@ -184,5 +184,10 @@ export function* pageWrites(
         yield { kind: 'put', key, value: encodePage(content) };
     }
   }
-  for (const generation of retired) yield { kind: 'put', key: reclaimKey(stateId, generation), value: EMPTY };
+  for (const { generation, lastPage } of retired) {
+    if (lastPage === undefined) yield { kind: 'put', key: reclaimKey(stateId, generation), value: EMPTY };
+    else
+      for (let page = 1; page <= lastPage; page++)
+        yield { kind: 'delete', key: pageKey(stateId, generation, page) };
+  }
 }

@@ -20,15 +20,13 @@
  * the more changes share a single write. Slots share a batch up to `checkpointBytesMax`. A larger slot gets
  * its own batch, and its new pages are written ahead of it (`slot/checkpoint/checkpoint-batch.ts`).
  *
- * A *round* checkpoints all slots and then runs some garbage collection: it deletes abandoned states
- * (`slot/checkpoint/state-gc.ts`) and unused pages (`slot/checkpoint/page-gc.ts`). Finally, it lets the
- * engine free the space of the deleted rows in the background (`slot/checkpoint/space-reclaimer.ts`).
+ * A *round* checkpoints all slots, and then wakes the jobs that collect the resulting garbage
+ * (`slot/checkpoint/space-reclaimer.ts`).
  */
 
-import { type Env, pause, type Timer, yieldToEventLoop } from '../../runtime/env.js';
+import { type Env, type Timer, yieldToEventLoop } from '../../runtime/env.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import type { UndoSpace } from '../../storage/engine/read-view.js';
-import { EngineReopened } from '../../storage/engine/reopening-engine.js';
 import { u32 } from '../../util/bytes.js';
 import { nodeKey } from '../model/key-encoding.js';
 import type { StateMeta } from '../state/record-codec.js';
@@ -55,11 +53,6 @@ export interface CheckpointSettings {
   readonly dirtyBytesTarget: number;
   /** All slots stall while the node has this many dirty bytes. */
   readonly dirtyBytesMax: number;
-  /**
-   * Pause between two garbage collection steps, which leaves most of the time until the next round to
-   * clients.
-   */
-  readonly gcPauseMs: number;
 }
 
 /** The members of `Slot` that the checkpointer uses. */
@@ -77,15 +70,6 @@ export interface CheckpointTarget {
   thaw(): void;
 }
 
-/**
- * Maximum garbage collection steps per round, counted separately for states and for pages, so that
- * checkpoints are not delayed for long.
- */
-export const GC_STEPS_MAX = 50;
-/**
- * While disk space is low or an operator is waiting, garbage collection is urgent: a round runs up to this many steps, without pauses.
- */
-const URGENT_GC_STEPS_MAX = 500;
 /**
  * While disk space is low, a read view (a point-in-time scan) expires once its undo rows, which hold the old
  * values of rows changed since it was opened, exceed this size. A stalled backup thus cannot keep deleted
@@ -134,14 +118,11 @@ export class Checkpointer {
    * has finished.
    */
   private lockTail: Promise<unknown> = Promise.resolve();
-  /** Number of `exclusive` calls that are waiting for the mutex. */
-  private queued = 0;
   private closed = false;
   private readonly ids: StateIds;
-  private gcSteps = 0;
   private readonly pageGc: PageGc;
   private readonly stateGc: StateGc;
-  private readonly space: SpaceReclaimer;
+  readonly space: SpaceReclaimer;
   /** The slots that could not be frozen in this round, each with its number of consecutive missed rounds. */
   private missedRounds = new Map<CheckpointTarget, number>();
   /**
@@ -149,10 +130,8 @@ export class Checkpointer {
    * must not be collected yet.
    */
   private readonly reserved = new Set<number>();
-  /** Number of `compact` calls that are waiting for garbage collection. */
-  private compactions = 0;
-  /** True if the last round had to leave garbage collection unfinished. */
-  private hasGcBacklog = false;
+  /** True if a state may have been added, replaced or abandoned since the last round. */
+  private haveStatesChanged = true;
   /**
    * True while async slots have so many uncommitted changes that no more entries may be applied before they
    * commit.
@@ -174,11 +153,12 @@ export class Checkpointer {
     lastStateId: number,
     private readonly fatal: (error: unknown) => void,
   ) {
-    this.pageGc = new PageGc(engine);
-    this.stateGc = new StateGc(engine, this.reserved);
+    this.pageGc = new PageGc(engine, (work) => this.withLock(work));
+    this.stateGc = new StateGc(engine, this.reserved, (work) => this.withLock(work));
     this.ids = new StateIds(lastStateId);
     this.pressure = new WritePressure(env, engine);
-    this.space = new SpaceReclaimer(env, engine, settings.checkpointIntervalMs, fatal);
+    const collectors = { stateGc: this.stateGc, pageGc: this.pageGc };
+    this.space = new SpaceReclaimer(env, engine, collectors, settings.checkpointIntervalMs, fatal);
   }
 
   /**
@@ -200,10 +180,12 @@ export class Checkpointer {
 
   add(slot: CheckpointTarget): void {
     this.slots.add(slot);
+    this.haveStatesChanged = true;
   }
 
   remove(slot: CheckpointTarget): void {
     this.slots.delete(slot);
+    this.pageGc.remove(slot.state);
   }
 
   /** Durably marks the state of a permanently removed replica as garbage. Idempotent. */
@@ -237,6 +219,7 @@ export class Checkpointer {
   /** Releases a reserved id. By now the state is either in use or ordinary garbage. */
   releaseState(stateId: number): void {
     this.reserved.delete(stateId);
+    this.haveStatesChanged = true;
   }
 
   /**
@@ -261,11 +244,14 @@ export class Checkpointer {
 
   /** Runs `work` exclusively: no checkpoint round and no other exclusive work runs at the same time. */
   exclusive<Result>(work: () => Promise<Result>): Promise<Result> {
-    this.queued++;
-    const result = this.lockTail.then(() => {
-      this.queued--;
+    return this.withLock(() => {
+      this.haveStatesChanged = true;
       return work();
     });
+  }
+
+  private withLock<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.lockTail.then(work);
     this.lockTail = result.catch(() => {});
     return result;
   }
@@ -333,30 +319,29 @@ export class Checkpointer {
     // While a checkpoint is overdue, the entries that are already in the log must still fit below the limit.
     const expectedFill =
       fill < CHECKPOINT_DUE_FILL ? fill : fill + unappliedBytes / this.settings.checkpointBytesMax;
-    return this.pressure.at(Math.max(expectedFill, this.nodeFill));
+    return this.pressure.at(Math.max(expectedFill, this.nodeFill), this.space.isDiskLow);
+  }
+
+  /** The approximate size of the abandoned states, unused pages and dead values that await collection. */
+  get garbageBytes(): number {
+    return this.stateGc.garbageBytes + this.pageGc.garbageBytes + (this.engine.stats?.().garbageBytes ?? 0);
   }
 
   /** The highest write pressure of any slot. */
   get highestWritePressure(): number {
     let fill = (this.dirtyBytes - this.uncommittedBytes) / this.settings.dirtyBytesMax;
     for (const slot of this.slots) fill = Math.max(fill, this.fillOf(slot));
-    return this.pressure.at(fill);
+    return this.pressure.at(fill, this.space.isDiskLow);
   }
 
   /**
-   * Frees as much disk space as possible: checkpoints all slots, deletes the data of dropped keys and replicas
-   * without pauses, and runs a full compaction. Resolves when that is done, or the node shuts down.
+   * Frees as much disk space as possible: checkpoints all slots, deletes the data of dropped keys and replicas,
+   * and runs a full compaction. Resolves when that is done, or the node shuts down.
    */
   async compact(): Promise<void> {
-    this.compactions++;
-    try {
-      // The first round may have been running already, and may lack the latest changes.
-      await this.runRound();
-      do await this.runRound();
-      while (this.hasGcBacklog && !this.closed);
-    } finally {
-      this.compactions--;
-    }
+    // The first round may have been running already, and may lack the latest changes.
+    await this.runRound();
+    await this.runRound();
     await this.space.compactAll();
   }
 
@@ -387,7 +372,7 @@ export class Checkpointer {
   /** Checkpoints everything that is currently dirty. Concurrent calls share one round. */
   runRound(): Promise<void> {
     if (this.closed) return Promise.resolve();
-    this.running ??= this.exclusive(() => this.writeAll()).then(
+    this.running ??= this.withLock(() => this.writeAll()).then(
       () => {
         this.running = undefined;
         // A slot may have become due after the round finished writing. No other event would start another round
@@ -406,9 +391,9 @@ export class Checkpointer {
   async close(): Promise<void> {
     this.timer?.cancel();
     this.closed = true;
+    await this.space.close();
     await this.running;
     await this.lockTail;
-    await this.space.close();
   }
 
   private async writeAll(): Promise<void> {
@@ -423,19 +408,11 @@ export class Checkpointer {
       const frozenSlots = this.freezeBatch(order, remaining, previouslyMissed);
       if (frozenSlots.length > 0) await this.write(frozenSlots);
     }
-    try {
-      this.hasGcBacklog = false;
-      this.gcSteps = 0;
-      await this.stateGc.collect(() => this.acquireGcStep());
-      this.gcSteps = 0;
-      const states = [...this.slots].map(({ state }) => state);
-      await this.pageGc.runRound(states, () => this.acquireGcStep());
-      this.hasGcBacklog ||= this.pageGc.hasBacklog;
-      this.space.wake();
-    } catch (error) {
-      // The engine was reopened after the disk filled up. The next round does the remaining work.
-      if (!(error instanceof EngineReopened)) throw error;
-    }
+    this.space.engineJob.wake();
+    if (!this.haveStatesChanged) return;
+    this.haveStatesChanged = false;
+    this.space.stateJob.wake();
+    for (const { state } of this.slots) if (this.pageGc.add(state)) this.space.pageJob.wake();
   }
 
   /** Freezes slots in the given order until the batch is full. */
@@ -499,36 +476,10 @@ export class Checkpointer {
     for (const { slot, frozen, meta } of frozenSlots) slot.onCheckpointed(meta, frozen.stateId);
     // Thaw one slot per event loop iteration, because thawing and eviction take time. Frozen data is still in
     // memory, so reads remain correct.
-    for (const { slot } of frozenSlots) {
+    for (const { slot, frozen } of frozenSlots) {
       slot.thaw();
+      this.haveStatesChanged ||= frozen.abandonedStateIds.length > 0 || slot.state.pages.mayHaveReclaimRows;
       await yieldToEventLoop(this.env);
     }
-  }
-
-  /**
-   * Resolves to true if the round may run another garbage collection step. Pauses first, because garbage
-   * collection is not urgent and clients need the CPU.
-   */
-  private async acquireGcStep(): Promise<boolean> {
-    const gcPauseMs = this.isGcUrgent ? 0 : this.settings.gcPauseMs;
-    if (this.gcSteps > 0 && gcPauseMs > 0 && this.mayRunGc) await pause(this.env, gcPauseMs);
-    const { mayRunGc } = this;
-    if (mayRunGc) this.gcSteps++;
-    else this.hasGcBacklog = true;
-    return mayRunGc;
-  }
-
-  private get isGcUrgent(): boolean {
-    return this.space.isDiskLow || this.compactions > 0;
-  }
-
-  private get mayRunGc(): boolean {
-    const stepsMax = this.isGcUrgent ? URGENT_GC_STEPS_MAX : GC_STEPS_MAX;
-    return this.gcSteps === 0 || (this.gcSteps < stepsMax && !this.hasUrgentWork);
-  }
-
-  private get hasUrgentWork(): boolean {
-    const { closed, queued, dirtyBytes, settings } = this;
-    return closed || queued > 0 || dirtyBytes > settings.dirtyBytesTarget || this.dueSlots().length > 0;
   }
 }

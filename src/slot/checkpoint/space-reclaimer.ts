@@ -1,41 +1,57 @@
 /**
- * Paces the storage engine's background work, which frees the disk space of overwritten and deleted rows: the
- * garbage collection of the value log, and the compaction of deleted ranges (`Engine.reclaimSpace`).
+ * The background jobs that return disk space. Two delete the rows of abandoned states and of deleted large keys. The
+ * third frees the space of deleted and overwritten rows: it collects the garbage in the value log, and compacts
+ * deleted ranges (`Engine.reclaimSpace`).
  *
- * The work runs in small steps, with pauses that leave most of the time to clients. The pauses shrink as
- * garbage builds up under heavy writes, and are skipped while disk space is low or an operator is waiting for
- * a full compaction.
+ * While disk space is low or an operator is waiting for a full compaction, the jobs run without rest.
  */
 import type { Env } from '../../runtime/env.js';
-import type { Engine, ReclaimScope } from '../../storage/engine/engine.js';
+import type { Job, JobKind } from '../../runtime/jobs/job.js';
+import { RecurringJob } from '../../runtime/jobs/recurring-job.js';
+import {
+  EMPTY_ENGINE_STATS,
+  type Engine,
+  type EngineStats,
+  type ReclaimScope,
+} from '../../storage/engine/engine.js';
 import { EngineReopened } from '../../storage/engine/reopening-engine.js';
 
-/** A step is followed by a pause that is this many times as long. */
-const PAUSE_RATIO = 1.5;
-const PAUSE_MS_MAX = 2000;
-/** At this garbage pressure, steps run without pauses. */
-const UNPACED_PRESSURE = 0.1;
+interface Collector {
+  readonly debt: number;
+  collect(job: Job): Promise<void>;
+}
 
 export class SpaceReclaimer {
   isDiskLow = false;
-  /** The engine does not know what an earlier process deleted, so a node that starts with low disk space compacts everything. */
+  readonly stateJob: RecurringJob;
+  readonly pageJob: RecurringJob;
+  readonly engineJob: RecurringJob;
+  /** Earlier releases kept no record of their deletions, so a node that starts with low disk space compacts everything. */
   private hasDiskSample = false;
   private mustCompactAll = false;
-  /** The callers of `compactAll` whose compaction has not started yet, and those whose compaction is running. */
-  private requested: (() => void)[] = [];
-  private started: (() => void)[] = [];
+  /** The number of `compactAll` calls in progress, and those of them that are waiting for the engine. */
+  private compactions = 0;
+  private readonly waiting: (() => void)[] = [];
   private nextReviewMs = 0;
-  private running: Promise<void> | undefined;
-  private endPause: (() => void) | undefined;
   private closed = false;
 
   /** The engine is asked to look for new work once per `reviewIntervalMs`. */
   constructor(
-    private readonly env: Pick<Env, 'monotonicMs' | 'after'>,
+    private readonly env: Pick<Env, 'monotonicMs' | 'after' | 'jobs'>,
     private readonly engine: Engine,
+    { stateGc, pageGc }: Readonly<Record<'stateGc' | 'pageGc', Collector>>,
     private readonly reviewIntervalMs: number,
     private readonly fatal: (error: unknown) => void,
-  ) {}
+  ) {
+    this.stateJob = this.createJob('state-gc', stateGc);
+    this.pageJob = this.createJob('page-gc', pageGc);
+    this.engineJob = this.createJob('compaction', {
+      get debt() {
+        return engine.stats?.().garbageDebt ?? 0;
+      },
+      collect: (job) => this.reclaim(job),
+    });
+  }
 
   setDiskLow(isLow: boolean): void {
     if (!this.hasDiskSample && isLow) this.mustCompactAll = true;
@@ -43,73 +59,61 @@ export class SpaceReclaimer {
     this.isDiskLow = isLow;
   }
 
-  /** Runs steps until the engine has no more work. Called after each checkpoint round. */
-  wake(): void {
-    if (this.closed || this.engine.reclaimSpace === undefined) return;
-    this.running ??= this.runSteps().then(
-      () => {
-        this.running = undefined;
-        if (this.requested.length > 0) this.wake();
-      },
-      (error) => this.fatal(error),
-    );
-  }
-
   /** Frees all the space that can be freed now. Resolves when that is done, or the node shuts down. */
-  compactAll(): Promise<void> {
-    if (this.closed || this.engine.reclaimSpace === undefined) return Promise.resolve();
+  async compactAll(): Promise<void> {
+    this.compactions++;
+    await Promise.all([this.stateJob.finished, this.pageJob.finished]);
     this.mustCompactAll = true;
-    const done = new Promise<void>((resolve) => this.requested.push(resolve));
-    this.endPause?.();
-    this.wake();
-    return done;
+    this.engineJob.wake();
+    if (!this.closed) await new Promise<void>((resolve) => this.waiting.push(resolve));
+    this.compactions--;
   }
 
   async close(): Promise<void> {
     this.closed = true;
-    this.endPause?.();
-    await this.running;
-    for (const resolve of [...this.requested.splice(0), ...this.started.splice(0)]) resolve();
+    await Promise.all([this.stateJob, this.pageJob, this.engineJob].map((job) => job.close()));
+    for (const resolve of this.waiting.splice(0)) resolve();
   }
 
-  private async runSteps(): Promise<void> {
-    for (let hasMore = true; hasMore && !this.closed; ) {
-      const startedMs = this.env.monotonicMs();
-      hasMore = await this.engine.reclaimSpace!(this.takeScope(startedMs)).catch(ignoreReopening);
-      const stats = this.engine.stats?.();
-      if (!stats?.isFullCompactionRunning) for (const resolve of this.started.splice(0)) resolve();
-      const isUrgent = this.isDiskLow || this.requested.length + this.started.length > 0;
-      const ratio = isUrgent ? 0 : PAUSE_RATIO * (1 - (stats?.garbagePressure ?? 0) / UNPACED_PRESSURE);
-      if (hasMore && ratio > 0 && !this.closed)
-        await this.pause(ratio * (this.env.monotonicMs() - startedMs));
+  private get stats(): EngineStats {
+    return this.engine.stats?.() ?? EMPTY_ENGINE_STATS;
+  }
+
+  private createJob(kind: JobKind, collector: Collector): RecurringJob {
+    const debt = (): number => Math.max(collector.debt, this.isDiskLow || this.compactions > 0 ? 1 : 0);
+    const onError = (error: unknown): void => {
+      // The engine was reopened after the disk filled up, which ends its iterators.
+      if (error instanceof EngineReopened) return recurring.wake();
+      void recurring.close();
+      this.fatal(error);
+    };
+    const recurring = new RecurringJob(this.env, { kind, debt }, (job) => collector.collect(job), onError);
+    return recurring;
+  }
+
+  private async reclaim(job: Job): Promise<void> {
+    for (; ; await job.yield()) {
+      const [before, scope] = [this.stats, this.takeScope()];
+      const hasMore = await this.engine.reclaimSpace?.(scope);
+      const { isFullCompactionRunning, garbageBytes, tableBytes } = this.stats;
+      if (!isFullCompactionRunning && !this.mustCompactAll)
+        for (const resolve of this.waiting.splice(0)) resolve();
+      if (!hasMore) return;
+      const freedBytes =
+        job.done + Math.max(0, before.garbageBytes - garbageBytes + before.tableBytes - tableBytes);
+      job.progress(freedBytes, garbageBytes === 0 ? 0 : freedBytes + garbageBytes);
     }
   }
 
-  private takeScope(nowMs: number): ReclaimScope {
+  private takeScope(): ReclaimScope {
     if (this.mustCompactAll) {
       this.mustCompactAll = false;
-      this.started = this.started.concat(this.requested.splice(0));
       return 'all';
     }
     if (this.isDiskLow) return 'deleted';
+    const nowMs = this.env.monotonicMs();
     if (nowMs < this.nextReviewMs) return 'scheduled';
     this.nextReviewMs = nowMs + this.reviewIntervalMs;
     return 'worthwhile';
   }
-
-  private pause(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.env.after(Math.min(delayMs, PAUSE_MS_MAX), resolve);
-      this.endPause = () => {
-        timer.cancel();
-        resolve();
-      };
-    });
-  }
-}
-
-/** The engine was reopened after the disk filled up. The next round resumes the work. */
-function ignoreReopening(error: unknown): false {
-  if (error instanceof EngineReopened) return false;
-  throw error;
 }

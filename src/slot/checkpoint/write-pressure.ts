@@ -1,7 +1,7 @@
 /**
  * Turns the backlog of a node's storage into *write pressure*, a number from 0 to 1 by which leaders pace their
  * proposals (`slot/requests/write-throttle.ts`). There are three backlogs, and the worst one counts: the dirty
- * data that awaits a checkpoint, LevelDB's pending compactions, and the garbage in the value log.
+ * data that awaits a checkpoint, LevelDB's pending compactions, and the debt of background jobs.
  */
 import type { Env } from '../../runtime/env.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -17,6 +17,8 @@ const STOPPED_FILL = 0.95;
 export const NODE_CHECKPOINT_DUE_FILL = THROTTLED_FILL / 2;
 /** The engine's backlog only slows writes down. They stop if it also delays checkpoints. */
 const ENGINE_PRESSURE_MAX = 0.98;
+/** As the debt of the jobs rises to its maximum, the rate of writes is halved this many times. */
+const DEBT_HALVINGS = 10;
 const ENGINE_SAMPLE_INTERVAL_MS = 100;
 
 export class WritePressure {
@@ -24,16 +26,18 @@ export class WritePressure {
   private nextSampleMs = 0;
 
   constructor(
-    private readonly env: Pick<Env, 'cachedMonotonicMs'>,
+    private readonly env: Pick<Env, 'cachedMonotonicMs' | 'jobs'>,
     private readonly engine: Pick<Engine, 'stats'>,
   ) {}
 
-  at(fill: number): number {
+  at(fill: number, isDiskLow: boolean): number {
     const nowMs = this.env.cachedMonotonicMs();
     if (nowMs >= this.nextSampleMs) {
       this.nextSampleMs = nowMs + ENGINE_SAMPLE_INTERVAL_MS;
-      const { compactionPressure = 0, garbagePressure = 0 } = this.engine.stats?.() ?? {};
-      this.enginePressure = ENGINE_PRESSURE_MAX * Math.max(compactionPressure, garbagePressure);
+      const compactionPressure = ENGINE_PRESSURE_MAX * (this.engine.stats?.().compactionPressure ?? 0);
+      // A nearly full disk admits only the writes that free space, which must not wait for their own garbage.
+      const debtPressure = isDiskLow ? 0 : 1 - 2 ** (-DEBT_HALVINGS * this.env.jobs.writePressure);
+      this.enginePressure = Math.max(compactionPressure, debtPressure);
     }
     return Math.min(
       1,

@@ -186,6 +186,13 @@ export function fieldExpiryOf(body: Body): FieldExpirySummary | undefined {
   return body.form === 'expiring' || body.form === 'paged' ? body.fieldExpiry : undefined;
 }
 
+/** Returns the highest page number that a collection has ever used, or undefined for chunks, which may be sparse. */
+export function lastPageOf(value: PagedBody | LongString): number | undefined {
+  return value.form === 'paged'
+    ? value.roots.reduce((last, { nextPage }) => Math.max(last, nextPage - 1), 0)
+    : undefined;
+}
+
 export function bodyCount(body: Body): number {
   if (body.form === 'paged') return body.roots[0]!.count;
   return body.form === 'items' ? body.list.items.length : body.members.keys.length;

@@ -26,7 +26,7 @@ import { recordKey, toKeyName } from '../model/key-encoding.js';
 import type { Interval } from '../model/position.js';
 import { isBefore } from '../model/position.js';
 import type { KeyRecord, ScanPosition, ScanRange } from '../model/txn.js';
-import { BODY_LIMITS, type BodyLimits } from '../model/value-body.js';
+import { BODY_LIMITS, type BodyLimits, lastPageOf } from '../model/value-body.js';
 import { KeyLocks } from '../txn/key-locks.js';
 import {
   EXPIRY_WINDOW_SIZE,
@@ -38,7 +38,7 @@ import {
 import { LongestLivedKey } from './expiry/longest-lived-key.js';
 import { type PostingLayer, PostingStore } from './index/posting-store.js';
 import { KeyOwnership } from './key-ownership.js';
-import { type CachedRecord, generationOf, nextExpiryOf, toCompactRecord } from './pool/cached-record.js';
+import { type CachedRecord, nextExpiryOf, pagedValueOf, toCompactRecord } from './pool/cached-record.js';
 import { DirtyRecords } from './pool/dirty-records.js';
 import { type FrozenPages, type PageId, PagePool, type PinSet } from './pool/page-pool.js';
 import type { EvictionResult } from './pool/pool-stats.js';
@@ -241,8 +241,9 @@ export class SlotState {
       invariant(false, 'wrote a key whose record has not been loaded', { name });
     if (previous?.record === undefined && record === undefined) return;
     if (this.watches.trackedKeys.isInUse) this.watches.trackedKeys.invalidate(name);
-    const generation = generationOf(previous?.record);
-    if (generation && !liveGenerations.has(generation.name)) this.pages.retire(generation);
+    const paged = pagedValueOf(previous?.record);
+    if (paged && !liveGenerations.has(paged.generation.name))
+      this.pages.retire(paged.generation, lastPageOf(paged), paged.bytes);
     const compact = record && toCompactRecord(record);
     const cached = this.order.createRecord(
       previous?.name ?? name,

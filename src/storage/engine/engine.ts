@@ -65,7 +65,7 @@ export type InlineRead = Buffer | undefined | typeof NOT_READY;
  * Selects the work that `reclaimSpace` schedules before its step.
  * - `scheduled`: none; it continues the work of earlier calls.
  * - `worthwhile`: the ranges in which a large share of the rows has been deleted.
- * - `deleted`: all ranges in which rows were deleted since the engine was opened. Used when disk space is low.
+ * - `deleted`: all ranges in which rows were deleted. Used when disk space is low.
  * - `all`: a *full compaction* of the entire store, which also covers earlier deletions.
  */
 export type ReclaimScope = 'scheduled' | 'worthwhile' | 'deleted' | 'all';
@@ -84,8 +84,8 @@ export interface EngineStats {
   readonly collectedBytes: number;
   /** How close LevelDB is to blocking writes until its compactions catch up, from 0 to 1. */
   readonly compactionPressure: number;
-  /** How far the value log's garbage collection has fallen behind the writes, from 0 to 1. */
-  readonly garbagePressure: number;
+  /** How far the value log's garbage collection has fallen behind the writes, from 0 to 2 (`JobSpec.debt`). */
+  readonly garbageDebt: number;
   readonly isFullCompactionRunning: boolean;
 }
 
@@ -99,7 +99,7 @@ export const EMPTY_ENGINE_STATS: EngineStats = {
   garbageBytes: 0,
   collectedBytes: 0,
   compactionPressure: 0,
-  garbagePressure: 0,
+  garbageDebt: 0,
   isFullCompactionRunning: false,
 };
 

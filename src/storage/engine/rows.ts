@@ -70,6 +70,17 @@ export async function readFirstRows<Row>(
   }
 }
 
+/** Yields the keys of a range, one step at a time. The caller may abandon it, because an iterator holds nothing between steps. */
+export async function* keysInSteps(
+  engine: Engine,
+  range: EngineRange,
+): AsyncGenerator<readonly Buffer[], void> {
+  const cursor = engine.iterate({ ...range, keysOnly: true });
+  for (let rows = await cursor.next(STEP_ROWS); rows.length > 0; rows = await cursor.next(STEP_ROWS))
+    yield rows.map(([key]) => key);
+  await cursor.close();
+}
+
 export function readAllRows(
   engine: Engine,
   range: EngineRange,

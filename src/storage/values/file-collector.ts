@@ -37,6 +37,8 @@ export class FileCollector {
     private readonly files: ValueFiles,
     private readonly writer: ValueWriter,
     readonly file: ValueFile,
+    /** True if even the space of the old pointers is needed. */
+    private readonly isDiskLow: boolean,
   ) {}
 
   /** Processes about `bytes` of the file. Returns false if the disk is too full to make progress. */
@@ -56,10 +58,16 @@ export class FileCollector {
       blocks.flatMap((block) => block.keys.map((_, index) => ({ block, index }))),
     );
     const rewrite = async (): Promise<boolean> =>
-      writer.tryWrite(toWrites(version === writer.version ? live : await this.filterLive(live)));
+      this.tryRewrite(toWrites(version === writer.version ? live : await this.filterLive(live)));
     if (live.length > 0 && !(await writer.exclusive(rewrite))) return false;
     this.offset = end;
     return true;
+  }
+
+  private tryRewrite(puts: readonly EngineWrite[]): Promise<boolean> {
+    // The deletions change no data. They make the tree track the ranges for compaction.
+    const deletions = this.isDiskLow ? puts.map(({ key }): EngineWrite => ({ kind: 'delete', key })) : [];
+    return this.writer.tryWrite(deletions.concat(puts));
   }
 
   private async filterLive(candidates: readonly Candidate[]): Promise<readonly Candidate[]> {

@@ -32,6 +32,8 @@ const SAMPLES_PER_STEP = 256;
 const ROWS_PER_CHECK = 32;
 /** Large values are few, so each new sample also earns this many checks. */
 const CHECKS_PER_NEW_SAMPLE = 8;
+/** The debt reaches 1 when this many checks are overdue. */
+const OVERDUE_CHECKS_MAX = 8 * SAMPLES_PER_STEP;
 /** Above this many samples, the size of a range is derived from the size of its sample rows. */
 const COUNTED_SAMPLES_MAX = 1024;
 /** A corrupt sample row is read as a sample of zero bytes, and is deleted. */
@@ -42,7 +44,14 @@ export class GarbageSurvey {
   private unchecked: EngineRange | undefined;
   /** The number of rows that had been written when the latest cycle began. A restart forces one cycle. */
   private rowsAtCycleStart = -1;
+  private checksAtCycleStart = 0;
   private checksSpent = 0;
+  /** True if the latest cycle found garbage that it could not record. */
+  private hasUnrecorded = false;
+  /** The number of rows that had been written when the latest complete cycle began. */
+  private rowsSurveyed = -1;
+  /** The survey is due until it has covered this many. At first, that stands for what earlier processes wrote. */
+  private rowsToSurvey = 0;
 
   constructor(
     private readonly settings: ValueLogSettings,
@@ -54,12 +63,23 @@ export class GarbageSurvey {
   /** True if rows may have changed since their samples were checked. */
   get isOutdated(): boolean {
     const mayHaveChanged = this.unchecked !== undefined || this.rowsAtCycleStart !== this.writer.written.rows;
-    return mayHaveChanged && this.writer.hasLog;
+    return (mayHaveChanged || this.hasUnrecorded) && this.writer.hasLog;
   }
 
   /** True if enough has been written to justify another step. */
   get isDue(): boolean {
-    return this.isOutdated && this.checksEarned - this.checksSpent >= SAMPLES_PER_STEP;
+    const isBehind = this.rowsSurveyed < this.rowsToSurvey;
+    return this.isOutdated && (isBehind || this.checksEarned - this.checksSpent >= SAMPLES_PER_STEP);
+  }
+
+  /** From 0 to 1. Garbage that has not been found causes no other debt. */
+  get debt(): number {
+    return this.isOutdated ? Math.min(1, (this.checksEarned - this.checksSpent) / OVERDUE_CHECKS_MAX) : 0;
+  }
+
+  /** Makes the survey due until it has found the garbage of all writes so far. */
+  catchUp(): void {
+    this.rowsToSurvey = this.writer.written.rows;
   }
 
   private get checksEarned(): number {
@@ -74,12 +94,21 @@ export class GarbageSurvey {
 
   /** Checks the next samples. Returns true if the cycle has more. */
   async step(): Promise<boolean> {
-    if (this.unchecked === undefined) this.rowsAtCycleStart = this.writer.written.rows;
+    if (this.unchecked === undefined) {
+      this.rowsAtCycleStart = this.writer.written.rows;
+      this.checksAtCycleStart = this.checksEarned;
+      this.hasUnrecorded = false;
+    }
     const range = this.unchecked ?? SAMPLE_ROWS;
     const rows = await readStepTolerantly(this.tree, range, SAMPLES_PER_STEP);
     this.checksSpent = Math.min(this.checksEarned, this.checksSpent + SAMPLES_PER_STEP);
     this.unchecked = rows.length === 0 ? undefined : rangeAfter(range, rows.at(-1)![0]);
-    if (rows.length === 0) return false;
+    if (rows.length === 0) {
+      this.rowsSurveyed = this.rowsAtCycleStart;
+      // Checks that were earned before a complete cycle could find nothing more.
+      this.checksSpent = Math.max(this.checksSpent, this.checksAtCycleStart);
+      return false;
+    }
     const samples = rows.map(([key, value]) =>
       parseSampleRow(key, value === CORRUPT_VALUE ? ZERO_BYTES : value),
     );
@@ -119,6 +148,6 @@ export class GarbageSurvey {
     if (await this.writer.tryWrite(batch))
       for (const [file, bytes] of garbage) this.files.addGarbage(file, bytes);
     // The disk is full. The next cycle finds these samples again, even if nothing else is written.
-    else this.rowsAtCycleStart = -1;
+    else this.hasUnrecorded = true;
   }
 }

@@ -26,18 +26,17 @@ const GARBAGE_SHARE_TARGET = 0.2;
 /** A file with this share of garbage is collected in any case, because little of it has to be rewritten. */
 const MOSTLY_GARBAGE_SHARE = 0.85;
 /** The share of garbage from which a file is collected when disk space is low. */
-const LOW_DISK_GARBAGE_SHARE = 0.2;
-/** Writers are slowed down the most once the log has grown by this share while it had too much garbage. */
-const GROWTH_SHARE_MAX = 0.1;
+const LOW_DISK_GARBAGE_SHARE = 0.03;
+/** The debt reaches 1 once the log has grown by this share, plus a file, while it had too much garbage. */
+const GROWTH_SHARE = 0.05;
 /** Less garbage than this fraction of a full file is ignored, unless disk space is low. */
 const GARBAGE_FILES_MIN = 1 / 8;
 /** Each step waits for the event loop and the disk several times, so urgent garbage collection takes larger ones. */
 const URGENT_STEP_FACTOR = 8;
+const URGENT_DEBT = 0.25;
 const MIGRATION_STEP_ROWS = 1000;
 /** After this many steps, the migration saves its position, and has the tree compact the rows that it replaced. */
 const MIGRATION_STEPS_PER_SAVE = 512;
-/** The scrub is not urgent, so it runs only this many steps after each periodic review. */
-const SCRUB_STEPS_PER_REVIEW = 128;
 
 const garbageShareOf = ({ garbageBytes, lengthBytes }: ValueFile): number => garbageBytes / lengthBytes;
 
@@ -46,7 +45,8 @@ export class ValueLogMaintenance {
   /** The smallest size that the log has had since its garbage last exceeded the target. */
   private baselineBytes: number;
   private migrationSteps = 0;
-  private scrubStepsLeft = SCRUB_STEPS_PER_REVIEW;
+  /** The files up to this one existed while disk space was low. Their collection goes on when the first space is free. */
+  private lastLowDiskFile = 0;
   private hasUncompactedMigration = false;
   private collector: FileCollector | undefined;
   /** The files that a corrupt row kept from being collected. They are tried again in a full compaction. */
@@ -69,14 +69,14 @@ export class ValueLogMaintenance {
   }
 
   /**
-   * How far garbage collection has fallen behind the writers, from 0 to 1. It measures growth rather than the
+   * How far garbage collection has fallen behind the writers, from 0 to 2. It measures growth rather than the
    * share of garbage, because a mass deletion is no reason to slow down writers.
    */
-  get writePressure(): number {
-    if (!this.isOverTarget) return 0;
-    const { fileBytes } = this.deps.settings;
-    const growthBytes = this.files.totalBytes - this.baselineBytes - fileBytes / 4;
-    return Math.max(0, Math.min(1, growthBytes / (GROWTH_SHARE_MAX * this.baselineBytes + fileBytes)));
+  get debt(): number {
+    const { files, baselineBytes } = this;
+    const growthBytes = this.isOverTarget ? files.totalBytes - baselineBytes : 0;
+    const debt = growthBytes / (GROWTH_SHARE * baselineBytes + this.deps.settings.fileBytes);
+    return Math.max(this.survey.debt, Math.min(2, debt));
   }
 
   get isCompacting(): boolean {
@@ -104,13 +104,18 @@ export class ValueLogMaintenance {
       return true;
     }
     const isDiskLow = scope === 'deleted';
+    if (isDiskLow) {
+      this.lastLowDiskFile = this.writer.progress.nextFile - 1;
+      survey.catchUp();
+    }
     if (survey.isDue) await survey.step();
     if (await this.collectStep(isDiskLow)) return true;
+    if (!survey.isDue) this.lastLowDiskFile = 0;
     if (!survey.isOutdated) return false;
     // Even a few writes may have made many bytes garbage, so the survey always advances slowly.
     const { garbageBytes } = this.files;
-    const hasMore = await survey.step();
-    return survey.isDue || this.files.garbageBytes > garbageBytes || (hasMore && isDiskLow);
+    await survey.step();
+    return survey.isDue || this.files.garbageBytes > garbageBytes;
   }
 
   /** Runs one step of the migration. Returns false if there is nothing to do, or the disk is full. */
@@ -150,11 +155,9 @@ export class ValueLogMaintenance {
   }
 
   /** Verifies a part of one file. Returns false if there is nothing to do. */
-  async scrubStep(scope: ReclaimScope): Promise<boolean> {
-    if (scope !== 'scheduled') this.scrubStepsLeft = SCRUB_STEPS_PER_REVIEW;
+  async scrubStep(): Promise<boolean> {
     const [next] = this.unverified;
-    if (next === undefined || this.scrubStepsLeft === 0) return false;
-    this.scrubStepsLeft--;
+    if (next === undefined) return false;
     const { file } = next;
     if (this.files.isIntact(file) && next.offset < file.lengthBytes) {
       const read = await this.files
@@ -171,15 +174,15 @@ export class ValueLogMaintenance {
     const { tree, files, writer } = this;
     if (this.collector !== undefined && !files.isIntact(this.collector.file)) this.collector = undefined;
     if (this.collector === undefined) {
-      const file = this.chooseFile(isDiskLow);
+      const file = this.chooseFile(isDiskLow ? await this.deps.files.freeBytes() : Number.POSITIVE_INFINITY);
       if (file === undefined) {
         this.compaction = undefined;
         return false;
       }
-      this.collector = new FileCollector(tree, files, writer, file);
+      this.collector = new FileCollector(tree, files, writer, file, isDiskLow);
     }
     const { collector } = this;
-    const isUrgent = this.writePressure > 0 || this.isCompacting;
+    const isUrgent = this.debt > URGENT_DEBT || isDiskLow || this.isCompacting;
     const hasAdvanced = await collector.step(
       this.deps.settings.stepBytes * (isUrgent ? URGENT_STEP_FACTOR : 1),
     );
@@ -198,17 +201,26 @@ export class ValueLogMaintenance {
     return hasAdvanced;
   }
 
-  private chooseFile(isDiskLow: boolean): ValueFile | undefined {
+  private chooseFile(freeBytes: number): ValueFile | undefined {
     const { files, compaction } = this;
     let worst: ValueFile | undefined;
     for (const file of files.byNumber.values()) {
       if (file.garbageBytes === 0 || file.number > (compaction?.lastFile ?? file.number)) continue;
       if (this.blocked.has(file) || files.corrupt.has(file)) continue;
+      // A rewrite that does not fit would use up the space that deletions need.
+      if (file.lengthBytes - file.garbageBytes > freeBytes && garbageShareOf(file) < MOSTLY_GARBAGE_SHARE)
+        continue;
+      if (!this.isWorthCollecting(file)) continue;
       if (worst === undefined || garbageShareOf(file) > garbageShareOf(worst)) worst = file;
     }
-    if (worst === undefined || compaction !== undefined) return worst;
-    if (isDiskLow) return garbageShareOf(worst) >= LOW_DISK_GARBAGE_SHARE ? worst : undefined;
-    if (files.garbageBytes < GARBAGE_FILES_MIN * this.deps.settings.fileBytes) return undefined;
-    return this.isOverTarget || garbageShareOf(worst) >= MOSTLY_GARBAGE_SHARE ? worst : undefined;
+    return worst;
+  }
+
+  private isWorthCollecting(file: ValueFile): boolean {
+    const share = garbageShareOf(file);
+    if (this.isCompacting || (file.number <= this.lastLowDiskFile && share >= LOW_DISK_GARBAGE_SHARE))
+      return true;
+    if (this.files.garbageBytes < GARBAGE_FILES_MIN * this.deps.settings.fileBytes) return false;
+    return this.isOverTarget || share >= MOSTLY_GARBAGE_SHARE;
   }
 }

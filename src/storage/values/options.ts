@@ -23,6 +23,15 @@ export const VALUE_LOG_SETTINGS: ValueLogSettings = {
   stepBytes: 256 * 1024,
 };
 
+const FILE_BYTES_MIN = 4 * 1024 * 1024;
+
+/** Returns settings with which a file can be rewritten in a quarter of the reserved disk space, if any is reserved. */
+export function valueLogSettingsFor(freeBytesMin: number): ValueLogSettings {
+  const { fileBytes, sampleBytes } = VALUE_LOG_SETTINGS;
+  const scale = freeBytesMin === 0 ? 1 : Math.min(1, Math.max(FILE_BYTES_MIN, freeBytesMin / 4) / fileBytes);
+  return { ...VALUE_LOG_SETTINGS, fileBytes: scale * fileBytes, sampleBytes: scale * sampleBytes };
+}
+
 /** What the value log must know about the rows of the layers above it. */
 export interface RowLayout {
   /**

@@ -116,10 +116,10 @@ class ValueLogEngine implements Engine {
     const isEvacuating = this.files.corrupt.size > 0 && (await this.evacuation.step(scope));
     // The log goes first, because it holds most of the space and its garbage collection writes to the tree.
     const hasLogWork = (await maintenance.reclaimStep(scope)) || isEvacuating;
-    if (hasLogWork && scope === 'scheduled') return true;
+    if (hasLogWork && (scope === 'scheduled' || scope === 'deleted')) return true;
     const hasTreeWork = (await this.tree.reclaimSpace?.(scope)) ?? false;
     if (hasLogWork || hasTreeWork || scope === 'deleted') return hasLogWork || hasTreeWork;
-    return (await maintenance.migrateStep()) || maintenance.scrubStep(scope);
+    return (await maintenance.migrateStep()) || maintenance.scrubStep();
   }
 
   stats(): EngineStats {
@@ -131,7 +131,7 @@ class ValueLogEngine implements Engine {
       valueLogFiles: files.byNumber.size,
       garbageBytes: files.garbageBytes,
       collectedBytes: maintenance.collectedBytes,
-      garbagePressure: maintenance.writePressure,
+      garbageDebt: maintenance.debt,
       isFullCompactionRunning: tree.isFullCompactionRunning || maintenance.isCompacting,
     };
   }

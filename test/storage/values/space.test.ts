@@ -107,9 +107,27 @@ test('a little garbage is left alone until a full compaction', async () => {
   assertNear(disk.logBytes / logBytes, 0.9, 0.03);
 });
 
+test('deleting any tenth of the rows frees its space once the disk has been low, also after a restart', async () => {
+  const tenths = [
+    rowNumbers(ROWS).filter((row) => row % 10 === 0),
+    rowNumbers(ROWS / 10),
+    rowNumbers(ROWS / 10, 0.9 * ROWS),
+  ];
+  for (const rows of tenths) {
+    const { disk, engine } = await loaded({ ...SETTINGS, sampleBytes: 1 });
+    const { logBytes } = disk;
+    await engine.write(deleteRows(rows), SYNCED);
+    disk.stop('kill');
+    const restarted = await disk.open();
+    await restarted.reclaimSpace!('deleted');
+    await reclaim(restarted, 'scheduled');
+    assertNear(disk.logBytes / logBytes, 0.9, 0.02);
+  }
+});
+
 test('writers are slowed down while the log grows with garbage, but not by a mass deletion', async () => {
   const { engine } = await loaded();
-  const pressure = (): number => engine.stats!().garbagePressure;
+  const pressure = (): number => Math.max(0, engine.stats!().garbageDebt - 1);
   await reclaim(engine, 'worthwhile');
   await engine.write(deleteRows(randomRows(0.9)), SYNCED);
   for (let step = 0; step < 3; step++) await engine.reclaimSpace!('scheduled');

@@ -69,9 +69,15 @@ export interface FrozenPageTable {
   readonly newFrom: PageNumber;
 }
 
+interface RetiredGeneration {
+  readonly generation: Generation;
+  /** If this is set, the checkpoint deletes the pages up to this one instead of writing a reclaim row. */
+  readonly lastPage: PageNumber | undefined;
+}
+
 export interface FrozenPages {
   readonly pageTables: ReadonlyMap<string, FrozenPageTable>;
-  readonly retired: readonly Generation[];
+  readonly retired: readonly RetiredGeneration[];
   readonly bytes: number;
 }
 
@@ -105,6 +111,11 @@ const ROW_OVERHEAD_BYTES = 4;
  * event loop.
  */
 const SCAN_FACTOR = 5;
+/**
+ * Finding the pages of a retired generation costs more than deleting a few, so a checkpoint deletes up to this many of
+ * one generation, and of one slot, directly.
+ */
+const DIRECT_PAGES_MAX = { generation: 16, slot: 65_536 };
 
 /** Returns the pin name of a page. Its first character cannot occur in a key name. */
 export function pagePinName({ generation, page }: PageId): string {
@@ -114,7 +125,9 @@ export function pagePinName({ generation, page }: PageId): string {
 export class PagePool {
   private pageTables = new Map<string, PageTable>();
   private dirtyPageTables = new Set<PageTable>();
-  private retired: Generation[] = [];
+  private retired: RetiredGeneration[] = [];
+  /** The sum of their `lastPage`. */
+  private directPages = 0;
   private frozen: FrozenPages | undefined;
   /** Size of the dirty pages that the next freeze will capture. */
   unfrozenBytes = 0;
@@ -131,6 +144,8 @@ export class PagePool {
   mayHaveReclaimRows = true;
   /** True while reclaim rows are being processed. */
   isBeingReclaimed = false;
+  /** The approximate size of the values that were given a reclaim row and still have pages. */
+  garbageBytes = 0;
 
   /** Whether the engine may still have pages of retired generations, with or without a reclaim row. */
   get mayHaveGarbage(): boolean {
@@ -186,8 +201,8 @@ export class PagePool {
     this.unfrozenBytes += pageTable.dirtyBytes - dirtyBytes;
   }
 
-  /** Drops a generation that no key refers to any longer. */
-  retire(generation: Generation): void {
+  /** Drops a generation that no key refers to any longer. It never had a page beyond `lastPage`. */
+  retire(generation: Generation, lastPage = Number.POSITIVE_INFINITY, bytes = 0): void {
     const pageTable = this.pageTables.get(generation.name);
     if (pageTable !== undefined) {
       this.bytes -= pageTable.bytes;
@@ -197,7 +212,10 @@ export class PagePool {
       // The eviction hand may still be iterating over this page table.
       pageTable.pages.clear();
     }
-    this.retired.push(generation);
+    const isDirect = lastPage <= DIRECT_PAGES_MAX.generation && this.directPages < DIRECT_PAGES_MAX.slot;
+    if (isDirect) this.directPages += lastPage;
+    else this.garbageBytes += bytes;
+    this.retired.push({ generation, lastPage: isDirect ? lastPage : undefined });
     this.retirements++;
   }
 
@@ -210,6 +228,7 @@ export class PagePool {
     this.clockHand = this.allPages();
     this.dirtyPageTables = new Set();
     this.retired = [];
+    this.directPages = 0;
     this.bytes = 0;
     this.unfrozenBytes = 0;
     this.mayHaveReclaimRows = true;
@@ -232,6 +251,7 @@ export class PagePool {
     this.frozen = { pageTables, retired: this.retired, bytes: this.unfrozenBytes };
     this.dirtyPageTables = new Set();
     this.retired = [];
+    this.directPages = 0;
     this.unfrozenBytes = 0;
     return this.frozen;
   }
@@ -246,7 +266,7 @@ export class PagePool {
     const { frozen } = this;
     this.frozen = undefined;
     if (frozen === undefined) return;
-    if (frozen.retired.length > 0) this.mayHaveReclaimRows = true;
+    if (frozen.retired.some(({ lastPage }) => lastPage === undefined)) this.mayHaveReclaimRows = true;
     for (const [name, { pages }] of frozen.pageTables) {
       const pageTable = this.pageTables.get(name);
       if (pageTable === undefined) continue;
