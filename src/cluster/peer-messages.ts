@@ -4,7 +4,8 @@
  * `node/node.ts`. Released entries must never change.
  */
 import { invariant } from '../util/assert.js';
-import { FormatError } from '../util/bytes.js';
+import { ByteReader, ByteWriter, FormatError } from '../util/bytes.js';
+import type { Layout } from '../util/layout.js';
 
 export const PEER_MESSAGES = {
   control: { 0: 'heartbeat', 1: 'raft', 80: 'clock', 85: 'shortUsage', 87: 'usage' },
@@ -32,4 +33,31 @@ export function tagOf(name: PeerMessageName): number {
   const [tag, other] = new Set(entries.filter((entry) => entry[1] === name).map((entry) => entry[0]));
   invariant(other === undefined, 'a peer message has two tags', { name });
   return Number(tag);
+}
+
+interface CodecOptions<T> {
+  /** Whether further bytes are ignored, which lets a later release append fields. */
+  readonly isExtensible?: boolean;
+  /** The size of the first buffer. A larger message is copied as it grows. */
+  readonly capacity?: (message: T) => number;
+}
+
+/** Returns the encoder and the decoder of a message that consists of its tag and `layout`. */
+export function messageCodec<T>(name: PeerMessageName, layout: Layout<T>, options: CodecOptions<T> = {}) {
+  const tag = tagOf(name);
+  const { isExtensible, capacity } = options;
+  const encode = (message: T): Buffer => {
+    const out = new ByteWriter(capacity?.(message)).u8(tag);
+    layout.write(out, message);
+    return out.finish();
+  };
+  const decode = (bytes: Buffer): T => {
+    if (bytes[0] !== tag)
+      throw new FormatError(`unsupported ${name} protocol version ${bytes[0]}; expected ${tag}`);
+    const input = new ByteReader(bytes, 1);
+    const message = layout.read(input);
+    if (!isExtensible) input.end();
+    return message;
+  };
+  return [encode, decode] as const;
 }

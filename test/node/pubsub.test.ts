@@ -327,7 +327,7 @@ test('frames round-trip', () => {
     { kind: 'topicsAck', number: 300 },
     { kind: 'resume', requestId: 2 ** 50, backlogId: 5, seq: 300 },
     { kind: 'position', requestId: 1, backlogId: 5, seq: 300, lostAgeMs: 0 },
-    { kind: 'position', requestId: 1, backlogId: 5, seq: 300, lostAgeMs: undefined },
+    { kind: 'position', requestId: 1, backlogId: 5, seq: 300 },
     { kind: 'sequenced', seq: 300, ageMs: 20, payload },
     { kind: 'invalidate', isBroadcast: true, writer: 'w', database: 0, names: ['k'] },
     { kind: 'message', id: 2 ** 50, topic: name, payload },

@@ -212,7 +212,10 @@ export class RouterHarness {
       this.sent.push({ peer: to, request, commandText: joinArgs(encodePayload(request.body)[0]!) });
       return true;
     }
-    if (request.kind === 'outcomes') return this.outcomeQueries.push({ peer: to, query: request.query }) > 0;
+    if (request.kind === 'outcomes')
+      return (
+        this.outcomeQueries.push({ peer: to, query: { ...request.query, origin: request.requestId } }) > 0
+      );
     this.leaderQueries.push(to);
     const { requestId } = request;
     const hint = this.leaderHints.get(to);

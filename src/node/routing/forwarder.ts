@@ -334,7 +334,8 @@ export class Forwarder {
       this.sendReply(from, { kind: 'term', requestId, progress });
       return;
     }
-    if (request.kind === 'outcomes') return void this.sendReply(from, this.answer(groupId, request.query));
+    if (request.kind === 'outcomes')
+      return void this.sendReply(from, this.answer(groupId, { ...request.query, origin: requestId }));
     if (request.kind === 'acks') return this.handleAckQuery(from, request);
     if (request.kind === 'leave') return this.local.removeWaiter(groupId, request.session, request.part);
     if (this.peerRequests.add(from, request, message.length)) return;

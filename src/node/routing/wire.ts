@@ -3,7 +3,8 @@
  * queries for a group's leader, for whether a group has removed a member, for how many members have
  * persisted an entry (WAIT), and for the outcomes of writes whose replies were lost.
  *
- *     request  u8 version (1) | u8 kind | varint requestId | varint groupId | ...
+ * The frequent messages are encoded by hand. After its request id and group id, a forwarded request has:
+ *
  *       execute  varint expectedTerm | varint remainingMs | text session | u8 access | u8 form | commands | if form 3: varint part
  *                access: 0 read, 1 write; flag 2: a read to be logged; flag 4: sent behind such a read
  *                form: 0 non-atomic, 1 atomic, 2 non-atomic and accepts a multi-part reply, 3 like 2 for a blocking command
@@ -11,51 +12,37 @@
  *                flag 64 in form: varint sequence | varint (sequence - lowWater) of the write's id follow. Its origin
  *                is requestId - sequence (`slot/model/receipts.ts`)
  *                flag 16 in form: 24 bytes of trace context come last (`node/stats/tracer.ts`)
- *       leader   no further fields
- *       removalProof  varint memberId | varint term (the member's own)
- *       acks     varint index | varint term (of the entry) | varint needed | varint remainingMs
- *       leave    text session | varint part: a blocked client has stopped waiting
- *       outcomes a query (`node/routing/outcome-query.ts`)
- *       term     varint term: how much of this term's log is committed
- *     reply    u8 version (1) | u8 kind | varint requestId | ...
- *       part     bytes: one part of a single large reply; `done` carries the last part
- *       done     varint replies | each: bytes, RESP3 | for a write: varint index | varint term of its log entry
- *       rejected u8 reason | varint leaderNodeId | varint term | for `moved`: the slot's key range, which releases
- *                before feature level 7 omit and ignore
- *       unknown  no further fields
- *       leader   varint leaderNodeId | varint term
- *       removalProof  u8 verdict | varint term
- *       acks     varint count | u8 lost
- *       outcomes verdicts (`node/routing/outcome-query.ts`)
- *       term     varint committedIndex | u8 isFinal
- *       woken    varint groupId | text session | varint part: a blocked client may now succeed. With an empty session,
- *                all of the receiver's clients that are blocked in that group must register again. requestId is 0.
  *
  * The receiving node either executes a request or rejects it. It never forwards the request again, so a
  * request takes at most one hop.
  */
 
-import type { MemberId } from '../../raft/message.js';
+import { messageCodec } from '../../cluster/peer-messages.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
-import type { TermProgress } from '../../slot/apply/term-history.js';
 import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/list-codec.js';
 import { decodeInterval, encodeInterval, type Interval } from '../../slot/model/position.js';
 import type { WriteId } from '../../slot/model/receipts.js';
 import type { RejectionReason } from '../../slot/requests/request.js';
-import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
-import { CONTEXT_BYTES } from '../stats/tracer.js';
+import { type ByteReader, type ByteWriter, FormatError } from '../../util/bytes.js';
 import {
-  decodeOutcomeQuery,
-  decodeVerdicts,
-  encodeOutcomeQuery,
-  encodeVerdicts,
-  type OutcomeQuery,
-  type WriteVerdict,
-} from './outcome-query.js';
+  bool,
+  bytes,
+  convert,
+  type Layout,
+  list,
+  oneOf,
+  optional,
+  struct,
+  text,
+  union,
+  type ValueOf,
+  varint,
+} from '../../util/layout.js';
+import { CONTEXT_BYTES } from '../stats/tracer.js';
+import { OUTCOME_QUERY, WRITE_VERDICT } from './outcome-query.js';
 import { decodePayload, encodePayload, isAtomic, type Payload } from './payload.js';
 
-const VERSION = 1;
 /**
  * The forms of an `execute` request, and the flags that are added for a trace context, an expected key
  * range and a write id.
@@ -88,142 +75,110 @@ export function parseRejection(reply: Reply | undefined): RejectionReason | unde
   return code?.kind === 'integer' ? (REASONS[Number(code.value)] ?? 'notLeader') : undefined;
 }
 
-export type WireRequest =
-  | {
-      readonly kind: 'execute';
-      readonly requestId: number;
-      readonly groupId: number;
-      readonly expectedTerm: number;
-      readonly remainingMs: number;
-      readonly session: string;
-      readonly access: 'read' | 'write';
-      /** Set for a read that is sent as a write, which the leader may decline (`node/replicas/read-vetting.ts`). */
-      readonly isLoggedRead?: boolean | undefined;
-      /** Set if the session had such a read in flight to the group when it sent this request. */
-      readonly followsLoggedRead?: boolean | undefined;
-      /** The commands to execute, or a cross-slot transaction. */
-      readonly body: Payload;
-      /**
-       * Whether the sender accepts a multi-part reply. A release without that feature reads this form as an
-       * ordinary non-atomic command.
-       */
-      readonly acceptsMultipartReply?: true;
-      /**
-       * Set for a blocking command, such as BLPOP, which may wait in several slots at once. It is the index
-       * of this slot's part of the client's call.
-       */
-      readonly waits?: number | undefined;
-      /**
-       * The key range that the sender believes the slot owns. Set only for a table that has been split
-       * (`slot/requests/request.ts`).
-       */
-      readonly expectedRange?: Interval | undefined;
-      readonly writeId?: WriteId | undefined;
-      readonly trace?: Buffer | undefined;
-    }
-  | {
-      readonly kind: 'outcomes';
-      readonly requestId: number;
-      readonly groupId: number;
-      readonly query: OutcomeQuery;
-    }
-  | {
-      readonly kind: 'leave';
-      readonly requestId: 0;
-      readonly groupId: number;
-      readonly session: string;
-      readonly part: number;
-    }
-  | { readonly kind: 'term'; readonly requestId: number; readonly groupId: number; readonly term: number }
-  | { readonly kind: 'leader'; readonly requestId: number; readonly groupId: number }
-  | {
-      readonly kind: 'removalProof';
-      readonly requestId: number;
-      readonly groupId: number;
-      readonly memberId: MemberId;
-      readonly term: number;
-    }
-  | {
-      readonly kind: 'acks';
-      readonly requestId: number;
-      readonly groupId: number;
-      readonly index: number;
-      readonly term: number;
-      readonly needed: number;
-      readonly remainingMs: number;
-    };
+export interface ExecuteRequest {
+  readonly kind: 'execute';
+  readonly requestId: number;
+  readonly groupId: number;
+  readonly expectedTerm: number;
+  readonly remainingMs: number;
+  readonly session: string;
+  readonly access: 'read' | 'write';
+  /** Set for a read that is sent as a write, which the leader may decline (`node/replicas/read-vetting.ts`). */
+  readonly isLoggedRead?: boolean | undefined;
+  /** Set if the session had such a read in flight to the group when it sent this request. */
+  readonly followsLoggedRead?: boolean | undefined;
+  /** The commands to execute, or a cross-slot transaction. */
+  readonly body: Payload;
+  /**
+   * Whether the sender accepts a multi-part reply. A release without that feature reads this form as an
+   * ordinary non-atomic command.
+   */
+  readonly acceptsMultipartReply?: true;
+  /**
+   * Set for a blocking command, such as BLPOP, which may wait in several slots at once. It is the index
+   * of this slot's part of the client's call.
+   */
+  readonly waits?: number | undefined;
+  /**
+   * The key range that the sender believes the slot owns. Set only for a table that has been split
+   * (`slot/requests/request.ts`).
+   */
+  readonly expectedRange?: Interval | undefined;
+  readonly writeId?: WriteId | undefined;
+  readonly trace?: Buffer | undefined;
+}
 
-export type WireReply =
-  | {
-      readonly kind: 'done';
-      readonly requestId: number;
-      readonly replies: readonly Buffer[];
-      readonly at?: LogPosition;
-    }
-  | { readonly kind: 'part'; readonly requestId: number; readonly bytes: Buffer }
-  | { readonly kind: 'acks'; readonly requestId: number; readonly count: number; readonly lost: boolean }
-  | {
-      readonly kind: 'rejected';
-      readonly requestId: number;
-      readonly reason: RejectionReason;
-      readonly leaderNodeId: number;
-      readonly term: number;
-      readonly range?: Interval | undefined;
-    }
-  | { readonly kind: 'term'; readonly requestId: number; readonly progress: TermProgress }
-  | { readonly kind: 'unknown'; readonly requestId: number }
-  | { readonly kind: 'outcomes'; readonly requestId: number; readonly verdicts: readonly WriteVerdict[] }
-  | {
-      readonly kind: 'woken';
-      readonly requestId: 0;
-      readonly groupId: number;
-      readonly session: string;
-      readonly part: number;
-    }
-  | {
-      readonly kind: 'leader';
-      readonly requestId: number;
-      readonly leaderNodeId: number;
-      readonly term: number;
-    }
-  | {
-      readonly kind: 'removalProof';
-      readonly requestId: number;
-      readonly verdict: RemovalVerdict;
-      readonly term: number;
-    };
+const QUERY = { requestId: varint, groupId: varint };
+const WAITER = struct({ ...QUERY, session: text, part: varint });
+const LEADER = { leaderNodeId: varint, term: varint };
+const DURATION = convert(varint, (ms: number) => Math.max(0, Math.ceil(ms)), Number);
+/** Whether a group has removed a member (`node/replicas/removal-proof.ts`). A later release may add verdicts. */
+const REMOVAL_VERDICT = oneOf(['unknown', 'member', 'removed'], 'unknown');
 
-/** A node's verdict on whether a group has removed a member (`node/replicas/removal-proof.ts`). */
-export type RemovalVerdict = 'unknown' | 'member' | 'removed';
+const REQUEST = union({
+  execute: { write: writeExecute, read: readExecute },
+  leader: struct(QUERY),
+  /** `term` is the member's own. */
+  removalProof: struct({ ...QUERY, memberId: varint, term: varint }),
+  acks: struct({ ...QUERY, index: varint, term: varint, needed: varint, remainingMs: DURATION }),
+  /** A blocked client has stopped waiting. The request id is 0. */
+  leave: WAITER,
+  outcomes: struct({ ...QUERY, query: OUTCOME_QUERY }),
+  /** Asks how much of this term's log is committed. */
+  term: struct({ ...QUERY, term: varint }),
+});
 
-const REQUEST_KINDS: readonly WireRequest['kind'][] = [
-  'execute',
-  'leader',
-  'removalProof',
-  'acks',
-  'leave',
-  'outcomes',
-  'term',
-];
-const VERDICTS: readonly RemovalVerdict[] = ['unknown', 'member', 'removed'];
+/** The replies in RESP3 and, for a write, the position of its log entry. */
+const DONE: Layout<{ kind: 'done'; requestId: number; replies: readonly Buffer[]; at?: LogPosition }> = {
+  write(out, { requestId, replies, at }) {
+    encodeArgv(out.varint(requestId), replies);
+    if (at !== undefined) out.varint(at.index).varint(at.term);
+  },
+  read(input) {
+    const requestId = input.varint();
+    const replies = decodeArgv(input);
+    if (input.remaining === 0) return { kind: 'done', requestId, replies };
+    return { kind: 'done', requestId, replies, at: { index: input.varint(), term: input.varint() } };
+  },
+};
 
-export function encodeRequest(request: WireRequest): Buffer {
-  const out = new ByteWriter(256);
-  out.u8(VERSION).u8(REQUEST_KINDS.indexOf(request.kind));
-  out.varint(request.requestId).varint(request.groupId);
-  if (request.kind === 'leader') return out.finish();
-  if (request.kind === 'term') return out.varint(request.term).finish();
-  if (request.kind === 'leave') return out.text(request.session).varint(request.part).finish();
-  if (request.kind === 'removalProof') return out.varint(request.memberId).varint(request.term).finish();
-  if (request.kind === 'outcomes') {
-    encodeOutcomeQuery(out, request.query);
-    return out.finish();
-  }
+const REPLY = union({
+  done: DONE,
+  rejected: struct({
+    requestId: varint,
+    reason: oneOf(REASONS, 'notLeader'),
+    ...LEADER,
+    /** The slot's key range, for `moved`. Releases before feature level 7 omit and ignore it. */
+    range: optional({ write: encodeInterval, read: decodeInterval }, 'trailing'),
+  }),
+  unknown: struct({ requestId: varint }),
+  leader: struct({ requestId: varint, ...LEADER }),
+  removalProof: struct({ requestId: varint, verdict: REMOVAL_VERDICT, term: varint }),
+  acks: struct({ requestId: varint, count: varint, lost: bool }),
+  /** One part of a single large reply. `done` carries the last part. */
+  part: struct({ requestId: varint, bytes }),
+  /**
+   * A blocked client may now succeed. With an empty session, all of the receiver's clients that are blocked in that
+   * group must register again. The request id is 0.
+   */
+  woken: WAITER,
+  outcomes: struct({ requestId: varint, verdicts: list(WRITE_VERDICT) }),
+  term: struct({ requestId: varint, progress: struct({ committedIndex: varint, isFinal: bool }) }),
+});
+
+export type WireRequest = ValueOf<typeof REQUEST>;
+export type WireReply = ValueOf<typeof REPLY>;
+export type RemovalVerdict = ValueOf<typeof REMOVAL_VERDICT>;
+
+export const [encodeRequest, decodeRequest] = messageCodec('request', REQUEST);
+export const [encodeReplyMessage, decodeReplyMessage] = messageCodec('reply', REPLY, {
+  isExtensible: true,
+  capacity: () => 128,
+});
+
+function writeExecute(out: ByteWriter, request: ExecuteRequest): void {
   const remainingMs = Math.max(0, Math.ceil(request.remainingMs));
-  if (request.kind === 'acks') {
-    out.varint(request.index).varint(request.term).varint(request.needed).varint(remainingMs);
-    return out.finish();
-  }
+  out.varint(request.requestId).varint(request.groupId);
   out.varint(request.expectedTerm).varint(remainingMs).text(request.session);
   out.u8(
     (request.access === 'write' ? WRITE : 0) +
@@ -238,7 +193,6 @@ export function encodeRequest(request: WireRequest): Buffer {
   const { writeId } = request;
   if (writeId !== undefined) out.varint(writeId.sequence).varint(writeId.sequence - writeId.lowWater);
   if (request.trace !== undefined) out.raw(request.trace);
-  return out.finish();
 }
 
 function encodeForm({
@@ -248,7 +202,7 @@ function encodeForm({
   waits,
   expectedRange,
   writeId,
-}: WireRequest & { kind: 'execute' }): number {
+}: ExecuteRequest): number {
   const flags =
     (trace === undefined ? 0 : HAS_TRACE) +
     (expectedRange === undefined ? 0 : HAS_RANGE) +
@@ -257,13 +211,9 @@ function encodeForm({
   return flags + (isAtomic(body) ? ATOMIC : acceptsMultipartReply ? MULTIPART : PIPELINED);
 }
 
-export function decodeRequest(bytes: Buffer): WireRequest {
-  const input = openMessage(bytes);
-  const kind = REQUEST_KINDS[input.u8()];
+function readExecute(input: ByteReader): ExecuteRequest {
   const requestId = input.varint();
   const groupId = input.varint();
-  if (kind === undefined) throw new FormatError('unknown request kind');
-  if (kind !== 'execute') return decodeQuery(kind, requestId, groupId, input);
   const expectedTerm = input.varint();
   const remainingMs = input.varint();
   const session = input.text();
@@ -276,10 +226,9 @@ export function decodeRequest(bytes: Buffer): WireRequest {
   const expectedRange = formAndFlags & HAS_RANGE ? decodeInterval(input) : undefined;
   const writeId = formAndFlags & HAS_ID ? decodeWriteId(input, requestId) : undefined;
   const trace = formAndFlags & HAS_TRACE ? input.raw(CONTEXT_BYTES) : undefined;
-  input.end();
   const body = decodePayload(form === ATOMIC ? 'atomic' : 'pipelined', commands);
   const request: MutableExecuteRequest = {
-    kind,
+    kind: 'execute',
     requestId,
     groupId,
     expectedTerm,
@@ -310,146 +259,6 @@ function decodeWriteId(input: ByteReader, requestId: number): WriteId {
  * more (docs/reference/performance.md).
  */
 type MutableExecuteRequest = { -readonly [Name in keyof ExecuteRequest]: ExecuteRequest[Name] };
-export type ExecuteRequest = WireRequest & { kind: 'execute' };
-
-function decodeQuery(
-  kind: Exclude<WireRequest['kind'], 'execute'>,
-  requestId: number,
-  groupId: number,
-  input: ByteReader,
-): WireRequest {
-  if (kind === 'leader') {
-    input.end();
-    return { kind, requestId, groupId };
-  }
-  if (kind === 'outcomes') {
-    const query = decodeOutcomeQuery(input, requestId);
-    input.end();
-    return { kind, requestId, groupId, query };
-  }
-  if (kind === 'term') {
-    const term = input.varint();
-    input.end();
-    return { kind, requestId, groupId, term };
-  }
-  if (kind === 'leave') {
-    const waiter = { session: input.text(), part: input.varint() };
-    input.end();
-    return { kind, requestId: 0, groupId, ...waiter };
-  }
-  if (kind === 'acks') {
-    const position = { index: input.varint(), term: input.varint() };
-    const query = { ...position, needed: input.varint(), remainingMs: input.varint() };
-    input.end();
-    return { kind, requestId, groupId, ...query };
-  }
-  const memberId = input.varint();
-  const term = input.varint();
-  input.end();
-  return { kind, requestId, groupId, memberId, term };
-}
-
-const REPLY_KINDS: readonly WireReply['kind'][] = [
-  'done',
-  'rejected',
-  'unknown',
-  'leader',
-  'removalProof',
-  'acks',
-  'part',
-  'woken',
-  'outcomes',
-  'term',
-];
-
-export function encodeReplyMessage(reply: WireReply): Buffer {
-  const out = new ByteWriter(128);
-  out.u8(VERSION).u8(REPLY_KINDS.indexOf(reply.kind)).varint(reply.requestId);
-  switch (reply.kind) {
-    case 'done':
-      out.varint(reply.replies.length);
-      for (const bytes of reply.replies) out.bytes(bytes);
-      if (reply.at !== undefined) out.varint(reply.at.index).varint(reply.at.term);
-      break;
-    case 'part':
-      out.bytes(reply.bytes);
-      break;
-    case 'acks':
-      out.varint(reply.count).u8(reply.lost ? 1 : 0);
-      break;
-    case 'rejected':
-      out.u8(REASONS.indexOf(reply.reason)).varint(reply.leaderNodeId).varint(reply.term);
-      if (reply.range !== undefined) encodeInterval(out, reply.range);
-      break;
-    case 'leader':
-      out.varint(reply.leaderNodeId).varint(reply.term);
-      break;
-    case 'woken':
-      out.varint(reply.groupId).text(reply.session).varint(reply.part);
-      break;
-    case 'removalProof':
-      out.u8(VERDICTS.indexOf(reply.verdict)).varint(reply.term);
-      break;
-    case 'outcomes':
-      encodeVerdicts(out, reply.verdicts);
-      break;
-    case 'term':
-      out.varint(reply.progress.committedIndex).u8(reply.progress.isFinal ? 1 : 0);
-      break;
-    case 'unknown':
-  }
-  return out.finish();
-}
-
-export function decodeReplyMessage(bytes: Buffer): WireReply {
-  const input = openMessage(bytes);
-  const kind = REPLY_KINDS[input.u8()];
-  const requestId = input.varint();
-  switch (kind) {
-    case 'done': {
-      const replies = decodeList(input, () => input.bytes());
-      if (input.remaining === 0) return { kind, requestId, replies };
-      return { kind, requestId, replies, at: { index: input.varint(), term: input.varint() } };
-    }
-    case 'part':
-      return { kind, requestId, bytes: input.bytes() };
-    case 'acks':
-      return { kind, requestId, count: input.varint(), lost: input.u8() === 1 };
-    case 'rejected': {
-      const reason = REASONS[input.u8()] ?? 'notLeader';
-      const rejection = { kind, requestId, reason, leaderNodeId: input.varint(), term: input.varint() };
-      return input.remaining === 0 ? rejection : { ...rejection, range: decodeInterval(input) };
-    }
-    case 'leader':
-      return { kind, requestId, leaderNodeId: input.varint(), term: input.varint() };
-    case 'removalProof': {
-      // Treat a verdict that only a later release defines as `unknown`.
-      const verdict = VERDICTS[input.u8()] ?? 'unknown';
-      return { kind, requestId, verdict, term: input.varint() };
-    }
-    case 'woken':
-      return {
-        ...{ kind, requestId: 0, groupId: input.varint() },
-        ...{ session: input.text(), part: input.varint() },
-      };
-    case 'outcomes':
-      return { kind, requestId, verdicts: decodeVerdicts(input) };
-    case 'term':
-      return { kind, requestId, progress: { committedIndex: input.varint(), isFinal: input.u8() === 1 } };
-    case 'unknown':
-      return { kind, requestId };
-    default:
-      throw new FormatError('unknown reply kind');
-  }
-}
-
-function openMessage(bytes: Buffer): ByteReader {
-  const input = new ByteReader(bytes);
-  const version = input.u8();
-  if (version !== VERSION)
-    throw new FormatError(`unsupported forwarding protocol version ${version}; expected ${VERSION}`);
-  return input;
-}
 
 // Returns the name of a session that uses client tracking: `@`, its node's id, a colon, and its original
 // name. Leaders that run an older release have only this name to find the node that must receive
