@@ -23,3 +23,14 @@ export function minOf(numbers: Iterable<number>, ceiling = Number.POSITIVE_INFIN
   for (const number of numbers) min = Math.min(min, number);
   return min;
 }
+
+/** Binary search: returns the first index below `length` for which `isBefore` is false, or else `length`. */
+export function partitionPoint(length: number, isBefore: (index: number) => boolean): number {
+  let low = 0;
+  for (let high = length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

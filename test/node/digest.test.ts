@@ -141,7 +141,7 @@ const DATA = [
 async function replicaWithData(featureLevel = FEATURE_LEVEL): Promise<StateHarness> {
   const replica = await openReplica(1);
   await replica.append({ ...entryOf(DATA.map(argv)), featureLevel });
-  replica.state.internal.publish(new Map([['script/1', Buffer.from('return 1')]]));
+  replica.state.publishInternal(new Map([['script/1', Buffer.from('return 1')]]));
   await checkpoint(replica);
   return replica;
 }
@@ -199,7 +199,7 @@ test('there is no digest if a later checkpoint begins during the read', async ()
   const replica = await replicaWithData();
   const result = digestRange(replica.engine, replica.state, { from: START, bytes: EVERYTHING });
   await write(replica, ['set plain other']);
-  replica.state.freeze();
+  replica.state.buffer.freeze();
   assert.deepEqual(await replica.tasks.until(result), { kind: 'skipped' });
 });
 
@@ -208,7 +208,7 @@ test('a checkpoint without changes does not invalidate a digest', async () => {
   await replica.tasks.until(replica.checkpointer.runRound());
   const [expected] = await pass(replica, EVERYTHING);
   const result = digestRange(replica.engine, replica.state, { from: START, bytes: EVERYTHING });
-  replica.state.freeze();
+  replica.state.buffer.freeze();
   assert.deepEqual(await replica.tasks.until(result), expected);
 });
 

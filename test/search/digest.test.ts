@@ -44,10 +44,10 @@ test('the digest is the same before and after a checkpoint, and changes with any
         at % 3 === 0 ? ['DEL', `key${at}`] : ['HSET', `key${at}`, 'title', `word${at} new`],
       ),
     );
-    assert.ok(state.postings.bytes > 0);
+    assert.ok(state.buffer.active.postings.bytes > 0);
     const expected = await pass();
     await settle(checkpointer.runRound());
-    assert.equal(state.postings.bytes, 0);
+    assert.equal(state.buffer.bytes, 0);
     assert.deepEqual(await pass(), expected);
 
     const rows = await settle(readAllRows(engine, postingRange(state.stateId)));

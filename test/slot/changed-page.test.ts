@@ -67,7 +67,7 @@ test('a checkpointed page is changed without a copy, and the next checkpoint wri
   };
   await write(harness, 'cms.incrby k x 1').finally(() => Object.assign(Buffer, { allocUnsafeSlow }));
   assert.equal(copies, 0);
-  assert.ok(harness.state.pages.unfrozenBytes > 0, 'the pages count as dirty');
+  assert.ok(harness.state.buffer.active.pages.bytes > 0, 'the pages count as dirty');
   await harness.tasks.until(harness.checkpointer.runRound());
   assert.equal(harness.durableIndex, harness.appliedIndex);
   await harness.restart(true);

@@ -5,8 +5,8 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { silentLog, withJobs } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { Checkpointer, type CheckpointTarget } from '../../src/slot/checkpoint/checkpointer.js';
-import { PostingLayer } from '../../src/slot/state/index/posting-store.js';
-import { DirtyRecords } from '../../src/slot/state/pool/dirty-records.js';
+import { Layer } from '../../src/slot/state/buffer/layer.js';
+import { WriteBuffer } from '../../src/slot/state/buffer/write-buffer.js';
 import { PagePool } from '../../src/slot/state/pool/page-pool.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { CHECKPOINT } from './state-harness.js';
@@ -14,8 +14,14 @@ import { CHECKPOINT } from './state-harness.js';
 const BATCH_BYTES = 1000;
 const SLOT_BYTES = 1500;
 
-function fakePagePool(bytesNow: () => number): PagePool {
-  return Object.defineProperty(new PagePool(), 'unfrozenBytes', { get: bytesNow });
+function fakeBuffer(target: FakeTarget): WriteBuffer {
+  const buffer = new WriteBuffer(target.replicaId);
+  const { records, pages } = buffer.active;
+  Object.defineProperty(records, 'bytes', {
+    get: () => (target.hasRecordsOnly ? target.state.unfrozenBytes : 0),
+  });
+  Object.defineProperty(pages, 'bytes', { get: () => target.state.unfrozenBytes - records.bytes });
+  return Object.defineProperty(buffer, 'bytes', { get: () => target.state.dirtyBytes });
 }
 
 /** A checkpoint target that holds no data and only reports a number of dirty bytes. */
@@ -34,8 +40,9 @@ class FakeTarget implements CheckpointTarget {
     /** How many times the target is dirty again immediately after it is frozen. */
     private refills = 0,
   ) {
-    const pages = fakePagePool(() => (this.hasRecordsOnly ? 0 : this.state.unfrozenBytes));
-    this.state = { stateId: replicaId, pages, unfrozenBytes: bytes, dirtyBytes: bytes };
+    const buffer = fakeBuffer(this);
+    const pages = new PagePool(buffer);
+    this.state = { stateId: replicaId, buffer, pages, unfrozenBytes: bytes, dirtyBytes: bytes };
     this.state.pages.mayHaveReclaimRows = false;
   }
 
@@ -44,16 +51,7 @@ class FakeTarget implements CheckpointTarget {
     if (this.rejects) return undefined;
     this.order.push(this.replicaId);
     if (this.refills-- <= 0) this.state.unfrozenBytes = 0;
-    const pages = { pageTables: new Map(), retired: [], bytes: 0 };
-    const cachedRecords = new DirtyRecords();
-    const frozen = {
-      stateId: this.replicaId,
-      abandonedStateIds: [],
-      cachedRecords,
-      pages,
-      internal: new Map(),
-      postings: new PostingLayer(),
-    };
+    const frozen = new Layer(this.replicaId);
     const emptyConfiguration = {
       voters: [],
       votersOutgoing: [],

@@ -109,7 +109,7 @@ function take(now: number, maxCount: number, heap: ExpiryWindow, model: ExpiryMo
   for (const { name } of result.due) model.expiries.delete(keyNamed(name));
 }
 
-/** Extends the window as the slot state does: with the next stored expiries and all unwritten ones. */
+/** Extends the window as the slot state does: with the next expiries. Unwritten ones make the batch larger. */
 function load(heap: ExpiryWindow, model: ExpiryModel, written: boolean): void {
   const { horizon } = heap;
   if (horizon === undefined) return;
@@ -118,8 +118,9 @@ function load(heap: ExpiryWindow, model: ExpiryModel, written: boolean): void {
     .map(([key, expireAtMs]): ExpiryEntry => ({ name: nameOfKey(key), expireAtMs }));
   const isBefore = (due: ExpiryEntry): boolean =>
     due.expireAtMs < horizon.expireAtMs || (due.expireAtMs === horizon.expireAtMs && due.name < horizon.name);
-  const remaining = written ? all.filter((due) => !isBefore(due)) : [];
-  heap.extend(remaining.slice(0, WINDOW_SIZE), remaining[WINDOW_SIZE], all);
+  const remaining = all.filter((due) => !isBefore(due));
+  const count = written ? WINDOW_SIZE : remaining.length;
+  heap.extend(remaining.slice(0, count), remaining[count]);
 }
 
 test('the window stays within its size limit, however many expiries are set or changed', () => {

@@ -16,7 +16,7 @@ export async function assertNoLeakedRows(harness: StateHarness): Promise<void> {
   // A round may already be running that does not include all dirty data.
   await harness.tasks.until(harness.checkpointer.runRound());
   const isUnsettled = (): boolean =>
-    harness.state.dirtyBytes > 0 || harness.state.hasUnwritten || harness.state.pages.mayHaveGarbage;
+    harness.state.buffer.bytes > 0 || harness.state.hasUnwritten || harness.state.pages.mayHaveGarbage;
   for (let round = 0; round < 200 && isUnsettled(); round++) {
     await harness.collectGarbage();
   }

@@ -5,6 +5,7 @@ import { PageGc, type PageGcTarget } from '../../src/slot/checkpoint/page-gc.js'
 import { stateRange } from '../../src/slot/model/key-encoding.js';
 import { pageKey, reclaimKey } from '../../src/slot/model/page-keys.js';
 import { createGeneration } from '../../src/slot/model/value-body.js';
+import { WriteBuffer } from '../../src/slot/state/buffer/write-buffer.js';
 import { PagePool } from '../../src/slot/state/pool/page-pool.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
@@ -23,7 +24,7 @@ export class PageGcHarness {
   readonly gc = new PageGc(this.engine, (work) => work());
 
   async add(stateId: number, generations: number, pagesEach = PAGES): Promise<void> {
-    this.states.push({ stateId, pages: new PagePool() });
+    this.states.push({ stateId, pages: new PagePool(new WriteBuffer(stateId)) });
     for (let index = 1; index <= generations; index++) await this.putGeneration(stateId, index, pagesEach);
   }
 

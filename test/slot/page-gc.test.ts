@@ -4,8 +4,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { pageWrites } from '../../src/slot/checkpoint/checkpoint-batch.js';
 import { createGeneration } from '../../src/slot/model/value-body.js';
+import { encodeRows } from '../../src/slot/state/buffer/layer.js';
+import { WriteBuffer } from '../../src/slot/state/buffer/write-buffer.js';
 import { PagePool } from '../../src/slot/state/pool/page-pool.js';
 import { EMPTY_ENGINE_STATS } from '../../src/storage/engine/engine.js';
 import { PAGES, PageGcHarness, range } from './page-gc-harness.js';
@@ -79,9 +80,9 @@ test('mayHaveGarbage is true from the deletion of a generation until its last ro
   sample();
   pages.retire(createGeneration(1, 0, 5));
   sample();
-  pages.freeze();
+  pages.buffer.freeze();
   sample();
-  pages.thaw();
+  pages.onWritten(pages.buffer.thaw());
   sample();
   await harness.putGeneration(1, 1);
   await harness.round(10, sample);
@@ -118,9 +119,12 @@ test('a sweep stops when its state is replaced', async () => {
 });
 
 test('a checkpoint deletes the pages of a small generation, and writes a reclaim row for a large one', () => {
-  const pages = new PagePool();
+  const pages = new PagePool(new WriteBuffer(1));
   pages.retire(createGeneration(1, 0, 5), 3);
   pages.retire(createGeneration(2, 0, 5), 1000);
-  const kinds = [...pageWrites(1, pages.freeze(), false)].map(({ kind }) => kind);
+  const kinds = pages.buffer
+    .freeze()
+    .tables.flatMap((table) => [...encodeRows(1, table.kind, table)])
+    .map(({ kind }) => kind);
   assert.deepEqual(kinds, ['delete', 'delete', 'delete', 'put']);
 });

@@ -2,9 +2,11 @@
  * Tests page eviction from the buffer pool: recently used pages are evicted last, each pass is limited, and
  * dirty pages are never evicted.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createGeneration, type Generation } from '../../src/slot/model/value-body.js';
+import { WriteBuffer } from '../../src/slot/state/buffer/write-buffer.js';
 import { PagePool } from '../../src/slot/state/pool/page-pool.js';
 import { byteListOf } from '../../src/slot/tree/byte-list.js';
 import type { TreePage } from '../../src/slot/tree/tree.js';
@@ -15,13 +17,13 @@ const LEAF: TreePage = { kind: 'leaf', width: 1, strings: byteListOf([Buffer.fro
 
 /** Returns a pool of clean pages. */
 function poolOf(...generations: readonly Generation[]): PagePool {
-  const pool = new PagePool();
+  const pool = new PagePool(new WriteBuffer(1));
   for (const generation of generations) {
     pool.addGeneration(generation);
     pool.publish(generation, new Map(Array.from({ length: PAGES }, (_, i) => [i + 1, LEAF])), 1);
   }
-  pool.freeze();
-  pool.thaw();
+  pool.buffer.freeze();
+  pool.onWritten(pool.buffer.thaw());
   return pool;
 }
 
@@ -45,7 +47,7 @@ test('dirty pages are not evicted, and the pass still terminates', () => {
   const pool = poolOf(generation);
   pool.publish(generation, new Map([[7, LEAF]]), PAGES + 1);
   assert.deepEqual(pool.evict(0, NOTHING, Number.POSITIVE_INFINITY), { pages: PAGES - 1, hasMore: false });
-  pool.freeze();
+  pool.buffer.freeze();
   assert.deepEqual(pool.evict(0, NOTHING, Number.POSITIVE_INFINITY), { pages: 0, hasMore: false });
   assert.deepEqual(cachedPages(pool, generation), [7]);
 });

@@ -10,7 +10,7 @@ import { RecordCache } from '../../src/slot/state/pool/record-cache.js';
 /** Passes keys through the cache, 50 at a time. Returns a weak reference to each record. */
 function churn(cache: RecordCache, count: number): WeakRef<object>[] {
   return Array.from({ length: count }, (_, at) => {
-    const cached = createCachedRecord(`key${at}`, 'value', undefined, NOT_HASHED);
+    const cached = createCachedRecord(`key${at}`, 'value', NOT_HASHED);
     cache.put(cached, undefined);
     if (at >= 50) cache.drop(cache.get(`key${at - 50}`)!);
     return new WeakRef(cached);
@@ -19,7 +19,7 @@ function churn(cache: RecordCache, count: number): WeakRef<object>[] {
 
 test('an idle clock hand does not keep dropped records alive', async () => {
   const cache = new RecordCache(false);
-  cache.put(createCachedRecord('hot', 'value', undefined, NOT_HASHED), undefined);
+  cache.put(createCachedRecord('hot', 'value', NOT_HASHED), undefined);
   cache.advanceHand();
   const records = churn(cache, 10_000).slice(0, 5000);
   // The target of a weak reference stays alive until the current job ends.

@@ -7,11 +7,12 @@ import { test } from 'node:test';
 import { computeSplitKey } from '../../src/node/splits/split-key.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { recordKey } from '../../src/slot/model/key-encoding.js';
+import { POSTINGS } from '../../src/slot/state/buffer/row-kinds.js';
 import { KeyOwnership } from '../../src/slot/state/key-ownership.js';
 import { RecordOrder } from '../../src/slot/state/pool/record-order.js';
-import { SortedNameIndex } from '../../src/slot/state/pool/sorted-name-index.js';
 import { isCursorOfGroup, ScanCursors } from '../../src/slot/state/scan/cursors.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
+import { SortedSet } from '../../src/util/sorted-set.js';
 
 const NO_HASHES = { hash14: 0, hash32: 0 };
 const GROUP = 7;
@@ -20,15 +21,17 @@ test('the sorted name index returns ranges in order, regardless of insertion ord
   const random = seededRandom(1);
   for (const isGrowing of [true, false]) {
     const names = Array.from({ length: 5000 }, (_, at) => `k${isGrowing ? 100_000 + at : random.u32()}`);
-    const ordered = new SortedNameIndex();
-    for (const [position, name] of names.entries()) ordered.add(name, position);
+    const ordered = new SortedSet(POSTINGS);
+    for (const name of names) ordered.put({ name, value: '' });
     for (const [from, to] of [
       ['', undefined],
       ['k1', 'k3'],
       [names[77]!, undefined],
       ['z', undefined],
     ] as const) {
-      const found = [...ordered.between(from, to)].map((position) => names[position]);
+      const found = [...ordered.seek(({ name }) => name < from)]
+        .map(({ name }) => name)
+        .filter((name) => to === undefined || name < to);
       const expected = names.filter((name) => name >= from && (to === undefined || name < to)).sort();
       assert.deepEqual(found, expected);
     }

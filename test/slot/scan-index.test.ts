@@ -21,7 +21,6 @@ import { decodeRecord } from '../../src/slot/state/record-codec.js';
 import type { ScanIndexPage } from '../../src/slot/state/scan/scan-index.js';
 import { LoadProgress, loadScanRange } from '../../src/slot/state/scan/scan-index-loader.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
-import type { Engine } from '../../src/storage/engine/engine.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
 import { show } from '../commands/harness.js';
 import { withTextReplies } from '../commands/text-machine.js';
@@ -143,16 +142,17 @@ class Scenario {
     const { harness } = this;
     for (;;) {
       const { state } = harness;
-      const { engineVersion, stateId } = state;
+      const { buffer, stateId } = state;
+      const isCurrent = buffer.guard();
       const range = {
         from: recordRangeStart(stateId, harness.isByRange ? '' : 0),
         to: recordRangeEnd(stateId),
       };
       const rows = await harness.tasks.until(readAllRows(harness.engine, range));
-      if (state.engineVersion !== engineVersion || state.stateId !== stateId) continue;
+      if (!isCurrent()) continue;
       const found = new Map<string, CompactRecord>();
       for (const [key, value] of rows) found.set(toKeyName(parseRecordKey(key).key), decodeRecord(value));
-      for (const { name, record } of state.unwritten()) {
+      for (const { name, record } of buffer.layers().flatMap(({ records }) => [...records])) {
         if (record === undefined) found.delete(name);
         else found.set(name, record);
       }
@@ -194,10 +194,7 @@ class Scenario {
     );
     for (let attempt = 0; attempt < 10; attempt++) {
       const scanRange = this.scanRange();
-      assert.deepEqual(
-        comparable(await readPage(harness, lower, scanRange, engine)),
-        expected(own, scanRange),
-      );
+      assert.deepEqual(comparable(await readPage(harness, lower, scanRange)), expected(own, scanRange));
     }
   }
 }
@@ -207,13 +204,12 @@ async function readPage(
   harness: StateHarness,
   state: SlotState,
   scanRange: ScanRange,
-  engine: Engine = harness.engine,
 ): Promise<ScanIndexPage> {
   const ranges = new LoadProgress();
   for (;;) {
     const page = state.scanIndex.read(scanRange);
     if (!('missing' in page)) return page;
-    await harness.tasks.until(loadScanRange(engine, state, page.missing, ranges));
+    await harness.tasks.until(loadScanRange(state, page.missing, ranges));
   }
 }
 

@@ -194,7 +194,7 @@ export class StateHarness implements CheckpointTarget {
     };
     const { appliedIndex, lastStampMs: timeMs } = this;
     const meta: StateMeta = { appliedIndex, appliedTerm: 1, timeMs, keys: this.state.keys, configuration };
-    return { frozen: this.state.freeze(), meta };
+    return { frozen: this.state.buffer.freeze(), meta };
   }
 
   onCheckpointed(meta: StateMeta): void {
@@ -213,8 +213,7 @@ export class StateHarness implements CheckpointTarget {
     if (pages.length > 0) await this.tasks.until(this.state.loadPages(pages));
     for (const need of needs) {
       if (need.kind === 'expiries') await this.tasks.until(this.state.loadExpiries());
-      if (need.kind === 'range')
-        await this.tasks.until(loadScanRange(this.engine, this.state, need.scanRange, progress));
+      if (need.kind === 'range') await this.tasks.until(loadScanRange(this.state, need.scanRange, progress));
       if (need.kind === 'announceStall') progress.announcedEntries = need.entries;
       assert.notEqual(need.kind, 'clock', 'unexpected newly expired key');
     }

@@ -7,11 +7,14 @@
  * the tree must equal the last completed checkpoint or the one that was in flight, satisfy all invariants of
  * tree-check.ts, and leak no pages.
  */
+
 import assert from 'node:assert/strict';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import { pageWrites } from '../../src/slot/checkpoint/checkpoint-batch.js';
 import { keyInState, stateRange } from '../../src/slot/model/key-encoding.js';
 import { BODY_LIMITS, createGeneration, type Generation } from '../../src/slot/model/value-body.js';
+import { encodeRows } from '../../src/slot/state/buffer/layer.js';
+import { PAGES } from '../../src/slot/state/buffer/row-kinds.js';
+import { WriteBuffer } from '../../src/slot/state/buffer/write-buffer.js';
 import { type PageId, PagePool } from '../../src/slot/state/pool/page-pool.js';
 import { GenerationPages, type PageWriter } from '../../src/slot/state/values/paged-collections.js';
 import { OrderedTree } from '../../src/slot/tree/ordered-tree.js';
@@ -76,7 +79,7 @@ class TreeCrashScenario<Tree extends { root: TreeRoot }> {
   private readonly random: Random;
   private readonly target: number;
   private readonly generation: Generation;
-  private pool = new PagePool();
+  private pool = new PagePool(new WriteBuffer(1));
   private root: TreeRoot = EMPTY_ROOT;
   private rows: Row[] = [];
   private saved: Checkpoint = { number: 0, root: EMPTY_ROOT, rows: [] };
@@ -150,7 +153,7 @@ class TreeCrashScenario<Tree extends { root: TreeRoot }> {
     await this.finishCheckpoint();
     const { root, rows, seed } = this;
     const number = this.saved.number + 1;
-    const batch: EngineWrite[] = [...pageWrites(seed, this.pool.freeze(), false)];
+    const batch: EngineWrite[] = [...encodeRows(seed, PAGES, this.pool.buffer.freeze().pages)];
     batch.push({ kind: 'put', key: rootKey(seed), value: Buffer.from(JSON.stringify({ number, root })) });
     this.disk.hold();
     this.saving = { number, root, rows, done: this.disk.engine.write(batch, { sync: true }) };
@@ -161,7 +164,7 @@ class TreeCrashScenario<Tree extends { root: TreeRoot }> {
     if (saving === undefined) return;
     this.disk.release();
     await saving.done;
-    this.pool.thaw();
+    this.pool.onWritten(this.pool.buffer.thaw());
     this.saved = saving;
     this.saving = undefined;
   }
@@ -180,7 +183,7 @@ class TreeCrashScenario<Tree extends { root: TreeRoot }> {
     assert.deepEqual(found.root, recovered.root);
     this.saved = { number: recovered.number, root: recovered.root, rows: recovered.rows };
     this.saving = undefined;
-    this.pool = new PagePool();
+    this.pool = new PagePool(new WriteBuffer(1));
     this.root = recovered.root;
     this.rows = recovered.rows;
     await this.check();

@@ -158,7 +158,7 @@ export class Replay {
       await slot.applyInternal({ kind: 'finish', txnId, writeSet }, this.featureLevel);
     }
     const names = [EXPECTED_SOURCE, MERGE_TARGET, ...listTxnRecords(internal).map(txnRecordName)];
-    internal.publish(new Map(names.map((name) => [name, undefined])));
+    slot.state.publishInternal(new Map(names.map((name) => [name, undefined])));
     await slot.checkpoint();
   }
 }

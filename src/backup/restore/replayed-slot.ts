@@ -53,7 +53,7 @@ export class ReplayedSlot implements CheckpointTarget {
     const timeMs = kind === 'command' ? await this.execute(data, index) : this.meta.timeMs;
     const { configuration } = this.meta;
     this.meta = { appliedIndex: index, appliedTerm: term, timeMs, keys: this.state.keys, configuration };
-    if (this.state.unfrozenBytes >= DIRTY_BYTES_MAX) await this.checkpoint();
+    if (this.state.buffer.active.bytes >= DIRTY_BYTES_MAX) await this.checkpoint();
   }
 
   /** Applies a command as the next entry, without advancing the slot's time. */
@@ -105,7 +105,7 @@ export class ReplayedSlot implements CheckpointTarget {
   }
 
   freeze(): ReturnType<CheckpointTarget['freeze']> {
-    return { frozen: this.state.freeze(), meta: this.meta };
+    return { frozen: this.state.buffer.freeze(), meta: this.meta };
   }
 
   onCheckpointed(): void {}

@@ -17,11 +17,8 @@
  * replicas: state ids, the row with the checkpoint's metadata, garbage collection rows, and pages that no
  * record refers to.
  *
- * No engine snapshot is needed. Applied changes reach the engine only in checkpoints. The rows that are not
- * checkpointed yet are captured at the start (`node/consistency/unwritten-rows.ts`), and they cover
- * everything that a checkpoint in progress writes. All other rows remain unchanged until the next checkpoint
- * *freezes* the state (takes its pending changes in order to write them) or the state is replaced. If that
- * happens before the range is hashed, the result is `skipped`.
+ * Rows are read through a snapshot of the write buffer, and never from the buffer pool. If a checkpoint freezes later
+ * changes or the state is replaced before the range is hashed, the result is `skipped`.
  *
  * Replicas that run different releases compare these digests, so any change to the order, the row costs or
  * the hashed bytes requires a new feature level (the cluster-wide version that gates new behavior).
@@ -40,14 +37,25 @@ import {
 import { generationRange, pageKey, pageNumberOfKey } from '../../slot/model/page-keys.js';
 import { INDEX_RECORD, postingRange } from '../../slot/model/secondary-index.js';
 import type { Generation } from '../../slot/model/value-body.js';
+import { type RowReader, type RowSource, readMerged } from '../../slot/state/buffer/merged-cursor.js';
+import {
+  EXPIRIES,
+  INTERNAL,
+  PAGES,
+  POSTINGS,
+  RECORDS,
+  type RowKind,
+} from '../../slot/state/buffer/row-kinds.js';
+import type { BufferSnapshot } from '../../slot/state/buffer/write-buffer.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
+import { isSparse } from '../../slot/state/values/sparse-pages.js';
+import { concatenatedBytes } from '../../slot/tree/byte-list.js';
+import { decodePage } from '../../slot/tree/page.js';
 import { isCorruption } from '../../storage/corruption.js';
-import type { Engine, EngineRange } from '../../storage/engine/engine.js';
+import type { Engine, EngineRange, EngineRow } from '../../storage/engine/engine.js';
 import { ByteWriter, FormatError } from '../../util/bytes.js';
-import { canonicalPage, mergedRows, type Overlay, rowCost } from './rows.js';
-import { UnwrittenRows } from './unwritten-rows.js';
 
 export interface RangeDigest {
   readonly kind: 'digest';
@@ -67,6 +75,13 @@ export type DigestResult =
   | { readonly kind: 'skipped' };
 
 const INITIAL_BUFFER_BYTES = 64 * 1024;
+/**
+ * Fixed overhead added to each row's size. Processing a small row takes about as long as hashing this many
+ * bytes of a large one.
+ */
+const ROW_COST_BYTES = 256;
+/** The most that is read and hashed at a time. */
+const BATCH_MAX = { count: 256, bytesMax: 256 * 1024 };
 
 export const SKIPPED = { kind: 'skipped' } as const;
 
@@ -79,12 +94,14 @@ export async function digestRange(
   state: SlotState,
   step: Pick<DigestCommand, 'from' | 'bytes'>,
 ): Promise<DigestResult> {
-  const { stateId, freezeCount } = state;
-  const result = await new RangeHasher(engine, state, step).run().catch((error: unknown): DigestResult => {
-    if (!isCorruption(error) && !(error instanceof FormatError)) throw error;
-    return { kind: 'unreadable', reason: error.message };
-  });
-  return state.stateId === stateId && state.freezeCount === freezeCount ? result : SKIPPED;
+  const buffer = state.buffer.snapshot();
+  const result = await new RangeHasher({ engine, buffer }, state, step)
+    .run()
+    .catch((error: unknown): DigestResult => {
+      if (!isCorruption(error) && !(error instanceof FormatError)) throw error;
+      return { kind: 'unreadable', reason: error.message };
+    });
+  return buffer.isValid() ? result : SKIPPED;
 }
 
 class RangeHasher {
@@ -93,14 +110,13 @@ class RangeHasher {
   /** False if the slot has never had a secondary index, and therefore has no postings. */
   private readonly hasIndexes: boolean;
   private readonly cursor: RowCursor;
-  private readonly unwritten: UnwrittenRows;
   private readonly hashInput = new ByteWriter(INITIAL_BUFFER_BYTES);
   private budget: number;
   private rows = 0;
   private bytes = 0;
 
   constructor(
-    private readonly engine: Pick<Engine, 'iterate'>,
+    private readonly source: RowSource & { readonly buffer: BufferSnapshot },
     state: SlotState,
     { from, bytes }: Pick<DigestCommand, 'from' | 'bytes'>,
   ) {
@@ -109,38 +125,37 @@ class RangeHasher {
     this.hasIndexes = state.internal.get(INDEX_RECORD) !== undefined;
     this.cursor = from;
     this.budget = bytes;
-    this.unwritten = new UnwrittenRows(state, from, bytes);
   }
 
   async run(): Promise<RangeDigest> {
-    const { stateId, unwritten } = this;
+    const { stateId } = this;
     const records = { from: stateRange(stateId).from, to: recordRangeEnd(stateId) };
     const next =
-      (await this.hashArea(records, unwritten.records, (value) => generationOf(decodeRecord(value)))) ??
-      (await this.hashArea(expiryRange(stateId), unwritten.expiries)) ??
-      (this.hasIndexes ? await this.hashArea(postingRange(stateId), unwritten.postings) : undefined) ??
-      (await this.hashArea(internalRange(stateId), unwritten.internal));
+      (await this.hashArea(records, RECORDS, (value) => generationOf(decodeRecord(value)))) ??
+      (await this.hashArea(expiryRange(stateId), EXPIRIES)) ??
+      (this.hasIndexes ? await this.hashArea(postingRange(stateId), POSTINGS) : undefined) ??
+      (await this.hashArea(internalRange(stateId), INTERNAL));
     if (next === undefined) this.hashInput.varint(this.keyCount);
     const hash = createHash('sha256').update(this.hashInput.finish()).digest('hex');
     return { kind: 'digest', hash, next, rows: this.rows, bytes: this.bytes };
   }
 
   /**
-   * Hashes the rows of one key area (records, expiry index, postings or internal records). `overlay` holds
-   * the area's changes that are not checkpointed yet. `findGeneration` is passed for records, and returns the generation
+   * Hashes the rows of one key area (records, expiry index, postings or internal records).
+   * `findGeneration` is passed for records, and returns the generation
    * of a large value so that its pages are hashed too. Returns the cursor at which the budget ran out, or
    * undefined if the end of the area was reached.
    */
   private async hashArea(
     area: EngineRange,
-    overlay: Overlay,
+    kind: RowKind<object>,
     findGeneration?: (value: Buffer) => Generation | undefined,
   ): Promise<RowCursor | undefined> {
     const resumeKey = keyInState(this.stateId, this.cursor.row);
     if (resumeKey.compare(area.to) >= 0) return undefined;
     const from = resumeKey.compare(area.from) > 0 ? resumeKey : area.from;
     let isFirst = true;
-    for await (const batch of mergedRows(this.engine, { from, to: area.to }, overlay)) {
+    for await (const batch of this.batches(kind, { from, to: area.to })) {
       for (const [key, value] of batch) {
         // The previous range ended at the cursor's row. That row is read again for its remaining pages, but
         // is not charged to the budget, so that every range makes progress.
@@ -158,9 +173,9 @@ class RangeHasher {
 
   /** Hashes the pages of a large value. If the budget runs out, returns the page at which to resume. */
   private async hashPages(generation: Generation, firstPage: number): Promise<number | undefined> {
-    const { engine, stateId, unwritten } = this;
+    const { stateId } = this;
     const range = { ...generationRange(stateId, generation), from: pageKey(stateId, generation, firstPage) };
-    for await (const batch of mergedRows(engine, range, unwritten.pageOverlay(generation))) {
+    for await (const batch of this.batches(PAGES, range)) {
       for (const [key, encoded] of batch) {
         const page = pageNumberOfKey(key);
         const value = canonicalPage(page, encoded);
@@ -171,6 +186,21 @@ class RangeHasher {
     return undefined;
   }
 
+  private async *batches(kind: RowKind<object>, range: EngineRange): AsyncGenerator<readonly EngineRow[]> {
+    const reader: RowReader<object, EngineRow> = {
+      kind,
+      stored: (key, value) => [key, value],
+      buffered: (row, key) => [key, kind.value(row)],
+    };
+    for (let from: Buffer | undefined = range.from; from !== undefined && this.source.buffer.isValid(); ) {
+      const batch = await readMerged(this.source, reader, { ...range, from, ...BATCH_MAX }, (rows, next) => {
+        from = next;
+        return rows;
+      });
+      if (batch !== undefined) yield batch;
+    }
+  }
+
   private hash(key: Buffer, value: Buffer): void {
     this.hashInput.bytes(keyWithoutState(key)).bytes(value);
   }
@@ -179,7 +209,20 @@ class RangeHasher {
   private consumeBudget(key: Buffer, value: Buffer): boolean {
     this.rows++;
     this.bytes += key.length + value.length;
-    this.budget -= rowCost(key, value);
+    this.budget -= ROW_COST_BYTES + key.length + value.length;
     return this.budget > 0;
   }
+}
+
+/**
+ * Returns the bytes to hash for a page, which is a row that holds part of a large value. In a sparse page,
+ * missing bytes read as zeros, so trailing zeros do not change the meaning and are dropped.
+ */
+function canonicalPage(page: number, encoded: Buffer): Buffer {
+  const content = isSparse(page) ? decodePage(encoded) : undefined;
+  if (content?.kind !== 'leaf') return encoded;
+  const bytes = concatenatedBytes(content.strings);
+  let end = bytes.length;
+  while (end > 0 && bytes[end - 1] === 0) end--;
+  return bytes.subarray(0, end);
 }

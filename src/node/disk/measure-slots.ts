@@ -24,7 +24,7 @@ export async function measureSlots(
   const deadlineMs = env.monotonicMs() + MEASURE_MS_MAX;
   while (pending.length > 0 && env.monotonicMs() < deadlineMs) {
     const { slot, from } = pending[0]!;
-    await sweepKeys(slot.disks.engine, slot.state, from, KEYS_PER_SWEEP, ({ keys, next }) => {
+    await sweepKeys(slot.state, from, KEYS_PER_SWEEP, ({ keys, next }) => {
       for (const { bytes, expireAtMs } of keys) {
         seen.keys += 1;
         seen.bytes += bytes;

@@ -142,7 +142,7 @@ export class SlotEvictor {
   }
 
   private sweep(from: ScanPosition, onBatch: (batch: SweptBatch) => void): Promise<void> {
-    return sweepKeys(this.slot.disks.engine, this.slot.state, from, KEYS_PER_SWEEP, onBatch);
+    return sweepKeys(this.slot.state, from, KEYS_PER_SWEEP, onBatch);
   }
 
   private chooseVictims(sample: readonly SweptKey[]): readonly SweptKey[] {

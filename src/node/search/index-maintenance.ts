@@ -70,7 +70,7 @@ export class IndexMaintenance {
       record: () => state.internal.get(INDEX_RECORD),
       listKeys: async (from, count) => {
         let result: SweptBatch | undefined;
-        await sweepKeys(slot.disks.engine, state, from ?? state.order.firstPosition, count, (batch) => {
+        await sweepKeys(state, from ?? state.order.firstPosition, count, (batch) => {
           result = batch;
         });
         return result;

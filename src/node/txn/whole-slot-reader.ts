@@ -8,6 +8,7 @@
  * that nothing has changed since that version. If the slots keep changing, the transaction has them delay
  * other writes briefly.
  */
+
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Reply } from '../../resp/reply.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
@@ -15,6 +16,7 @@ import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { hashPosition, keyHashesOf, toKeyName } from '../../slot/model/key-encoding.js';
 import { intervalOf, isByRange, slotAfter, slotOf } from '../../slot/model/table-layout.js';
 import type { ScanPosition, ScanRange } from '../../slot/model/txn.js';
+import { scanPinName } from '../../slot/state/scan/scan-index.js';
 import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 
@@ -88,7 +90,7 @@ export class WholeSlotReader {
     const { next, rows } = await this.listKeys(table.groups[slot]!.groupId, from, count, byName);
     const end = slotAfter(table, slot) === undefined ? undefined : intervalOf(table, slot).to;
     const to = next ?? (typeof end === 'number' ? end * POSITIONS_PER_HASH : end);
-    state.addScanRange({ from, to, rows }, scan);
+    state.scanIndex.add({ from, to, rows }, scanPinName(scan));
   }
 
   private async listKeys(

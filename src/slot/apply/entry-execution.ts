@@ -223,7 +223,7 @@ export class EntryExecution<R> {
       pipelinedReplies[this.commandIndex++] = corruptReply;
     } else return false;
     if (!hasOneKey)
-      this.state.internal.publish(new Map([[SALVAGE_RECORD, Buffer.from(String(this.entry.timeMs))]]));
+      this.state.publishInternal(new Map([[SALVAGE_RECORD, Buffer.from(String(this.entry.timeMs))]]));
     this.hasSkippedCommand = true;
     return true;
   }

@@ -25,21 +25,16 @@
 import type { Engine, EngineBatch, EngineWrite } from '../../storage/engine/engine.js';
 import { invariant } from '../../util/assert.js';
 import { u32 } from '../../util/bytes.js';
-import { internalWrites } from '../model/internal-records.js';
-import { expiryKey, fromKeyName, metaKey, nodeKey, recordKey } from '../model/key-encoding.js';
-import { pageKey, reclaimKey } from '../model/page-keys.js';
-import { type CachedRecord, hashesOfRecord, nextExpiryOf } from '../state/pool/cached-record.js';
-import type { FrozenPages, PageId } from '../state/pool/page-pool.js';
-import { encodeMeta, encodeRecord, type StateMeta } from '../state/record-codec.js';
-import type { FrozenState } from '../state/slot-state.js';
+import { metaKey, nodeKey } from '../model/key-encoding.js';
+import { encodeRows, type Layer } from '../state/buffer/layer.js';
+import { PAGES, type PageRow } from '../state/buffer/row-kinds.js';
+import { encodeMeta, type StateMeta } from '../state/record-codec.js';
 import { isSparse } from '../state/values/sparse-pages.js';
-import { encodePage } from '../tree/page.js';
-import type { PageNumber, TreePage } from '../tree/tree.js';
 
 /** A slot's state, frozen between two entries and ready to be written. */
 export interface FrozenReplica {
   readonly replicaId: number;
-  readonly frozen: FrozenState;
+  readonly frozen: Layer;
   readonly meta: StateMeta;
 }
 
@@ -47,17 +42,22 @@ export interface FrozenReplica {
  * Returns true if the state is larger than one batch, in which case its new pages are written first
  * (`writeNewPages`).
  */
-export function exceedsBatch({ cachedRecords, pages }: FrozenState, bytesMax: number): boolean {
-  return cachedRecords.bytes + pages.bytes > bytesMax;
+export function exceedsBatch({ records, pages }: Layer, bytesMax: number): boolean {
+  return records.bytes + pages.bytes > bytesMax;
 }
 
 /**
  * Writes the pages that need not be part of the root switch. The batches are synced, because the root switch
  * must not reach the disk before the pages that it refers to. A batch exceeds `bytesMax` by at most one page.
  */
-export async function writeNewPages(engine: Engine, frozen: FrozenState, bytesMax: number): Promise<void> {
-  for (const batch of newPageBatches(frozen.stateId, frozen.pages, bytesMax))
-    await engine.write(batch, { sync: true });
+export async function writeNewPages(engine: Engine, frozen: Layer, bytesMax: number): Promise<void> {
+  const pages = [...frozen.pages].filter(isUnreachable);
+  for (let end = 0; end < pages.length; ) {
+    const start = end;
+    for (let bytes = 0; end < pages.length && bytes < bytesMax; end++) bytes += pages[end]!.bytes;
+    const rows = pages.slice(start, end);
+    await engine.write({ [Symbol.iterator]: () => encodeRows(frozen.stateId, PAGES, rows) }, { sync: true });
+  }
 }
 
 /**
@@ -77,11 +77,12 @@ export class RootSwitch implements EngineBatch {
   }
 
   private *writesFor({ replicaId, frozen, meta }: FrozenReplica): Iterable<EngineWrite> {
-    const { stateId, cachedRecords, pages, internal } = frozen;
-    for (const cached of cachedRecords) yield* recordWrites(stateId, cached);
-    yield* pageWrites(stateId, pages, exceedsBatch(frozen, this.bytesMax));
-    yield* frozen.postings.writes(stateId);
-    yield* internalWrites(stateId, internal);
+    const { stateId, pages } = frozen;
+    const pagesLeft = exceedsBatch(frozen, this.bytesMax)
+      ? [...pages].filter((page) => !isUnreachable(page))
+      : pages;
+    for (const table of frozen.tables)
+      yield* encodeRows(stateId, table.kind, table === pages ? pagesLeft : table);
     yield { kind: 'put', key: metaKey(stateId), value: encodeMeta(meta) };
     yield { kind: 'put', key: nodeKey('state', replicaId), value: u32(stateId) };
     for (const id of frozen.abandonedStateIds) {
@@ -91,103 +92,14 @@ export class RootSwitch implements EngineBatch {
   }
 }
 
-/** Returns the engine writes for one dirty record of state `stateId`. */
-function recordWrites(stateId: number, cached: CachedRecord): EngineWrite[] {
-  const key = fromKeyName(cached.name);
-  const row = recordKey(stateId, hashesOfRecord(cached), key);
-  const writes: EngineWrite[] = [];
-  const { record, storedExpireAtMs } = cached;
-  const expireAtMs = nextExpiryOf(record);
-  if (storedExpireAtMs !== undefined && storedExpireAtMs !== expireAtMs) {
-    writes.push({ kind: 'delete', key: expiryKey(stateId, storedExpireAtMs, key) });
-  }
-  if (record === undefined) return [...writes, { kind: 'delete', key: row }];
-  if (expireAtMs !== undefined && expireAtMs !== storedExpireAtMs) {
-    writes.push({ kind: 'put', key: expiryKey(stateId, expireAtMs, key), value: EMPTY });
-  }
-  writes.push({ kind: 'put', key: row, value: encodeRecord(record) });
-  return writes;
-}
-
-const EMPTY = Buffer.alloc(0);
-
 /**
- * Yields batches of the pages that are unreachable until their key's record is written, and that can
- * therefore be written ahead of it. A batch exceeds `bytesMax` by at most one page.
- */
-function* newPageBatches(
-  stateId: number,
-  { pageTables }: FrozenPages,
-  bytesMax: number,
-): Iterable<EngineBatch> {
-  let pages: NewPage[] = [];
-  let batchBytes = 0;
-  for (const { generation, pages: cachedPages, newFrom } of pageTables.values()) {
-    for (const [page, { content, bytes }] of cachedPages) {
-      if (!isUnreachable(page, newFrom) || content === undefined) continue;
-      pages.push({ generation, page, content });
-      batchBytes += bytes;
-      if (batchBytes < bytesMax) continue;
-      yield new NewPages(stateId, pages);
-      pages = [];
-      batchBytes = 0;
-    }
-  }
-  if (pages.length > 0) yield new NewPages(stateId, pages);
-}
-
-/**
- * Returns true if no older state can read the page. `newFrom` is the page number from which on the generation
- * had no pages at the previous checkpoint.
+ * Returns true if no older state can read the page, so that it can be written ahead of its key's record. A page that
+ * was created and freed again is still deleted by the root switch, because an earlier checkpoint attempt may have
+ * written it before a crash.
  *
  * A sparse page (part of a value whose unwritten pages read as zeros) never qualifies. It is addressed
  * directly by number, so a replay that has not reached its write yet would read it instead of zeros.
  */
-function isUnreachable(page: PageNumber, newFrom: PageNumber): boolean {
-  return page >= newFrom && !isSparse(page);
-}
-
-interface NewPage extends PageId {
-  readonly content: TreePage;
-}
-
-class NewPages implements EngineBatch {
-  constructor(
-    private readonly stateId: number,
-    private readonly pages: readonly NewPage[],
-  ) {}
-
-  *[Symbol.iterator](): Iterator<EngineWrite> {
-    for (const { generation, page, content } of this.pages)
-      yield { kind: 'put', key: pageKey(this.stateId, generation, page), value: encodePage(content) };
-  }
-}
-
-/**
- * Yields the writes for the frozen pages, skipping new pages if `newPagesWritten` is set. A page that was
- * created and freed again is still deleted, because an earlier checkpoint attempt may have written it before
- * a crash.
- *
- * Each `retired` generation, whose key no longer uses it, either loses its few pages or gets a reclaim row,
- * which schedules them for garbage collection.
- */
-export function* pageWrites(
-  stateId: number,
-  { pageTables, retired }: FrozenPages,
-  newPagesWritten: boolean,
-): Iterable<EngineWrite> {
-  for (const { generation, pages: cachedPages, newFrom } of pageTables.values()) {
-    for (const [page, { content }] of cachedPages) {
-      const key = pageKey(stateId, generation, page);
-      if (content === undefined) yield { kind: 'delete', key };
-      else if (!newPagesWritten || !isUnreachable(page, newFrom))
-        yield { kind: 'put', key, value: encodePage(content) };
-    }
-  }
-  for (const { generation, lastPage } of retired) {
-    if (lastPage === undefined) yield { kind: 'put', key: reclaimKey(stateId, generation), value: EMPTY };
-    else
-      for (let page = 1; page <= lastPage; page++)
-        yield { kind: 'delete', key: pageKey(stateId, generation, page) };
-  }
+function isUnreachable({ page, content, isNew }: PageRow): boolean {
+  return isNew && content !== undefined && !isSparse(page);
 }

@@ -29,8 +29,9 @@ import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import type { UndoSpace } from '../../storage/engine/read-view.js';
 import { u32 } from '../../util/bytes.js';
 import { nodeKey } from '../model/key-encoding.js';
+import type { Layer } from '../state/buffer/layer.js';
+import type { WriteBuffer } from '../state/buffer/write-buffer.js';
 import type { StateMeta } from '../state/record-codec.js';
-import type { FrozenState } from '../state/slot-state.js';
 import { exceedsBatch, type FrozenReplica, RootSwitch, writeNewPages } from './checkpoint-batch.js';
 import { PageGc, type PageGcTarget } from './page-gc.js';
 import { SpaceReclaimer } from './space-reclaimer.js';
@@ -58,12 +59,12 @@ export interface CheckpointSettings {
 /** The members of `Slot` that the checkpointer uses. */
 export interface CheckpointTarget {
   readonly replicaId: number;
-  readonly state: PageGcTarget & { readonly dirtyBytes: number; readonly unfrozenBytes: number };
+  readonly state: PageGcTarget & { readonly buffer: WriteBuffer };
   /** True while the state has uncommitted changes, which cannot be checkpointed yet. */
   readonly hasUncommitted: boolean;
   /** True if the slot must stall until its state is in the engine, however little of it is dirty. */
   readonly awaitsCheckpoint?: boolean;
-  freeze(): { readonly frozen: FrozenState; readonly meta: StateMeta } | undefined;
+  freeze(): { readonly frozen: Layer; readonly meta: StateMeta } | undefined;
   /** Called once the frozen state is in the engine. */
   onCheckpointed(meta: StateMeta, stateId: number): void;
   /** Called shortly after `onCheckpointed`. The frozen data is clean from then on. */
@@ -284,7 +285,7 @@ export class Checkpointer {
 
   get dirtyBytes(): number {
     let bytes = 0;
-    for (const slot of this.slots) bytes += slot.state.dirtyBytes;
+    for (const slot of this.slots) bytes += slot.state.buffer.bytes;
     return bytes;
   }
 
@@ -348,6 +349,7 @@ export class Checkpointer {
   private sumDirtyBytes(): void {
     const { dirtyBytes, uncommittedBytes } = this;
     const { dirtyBytesTarget, dirtyBytesMax } = this.settings;
+    this.env.memory.writeBuffer.set(dirtyBytes);
     // Uncommitted data has a separate limit, so that a group without a quorum cannot stall the other groups.
     this.isUncommittedFull = uncommittedBytes > dirtyBytesTarget;
     this.nodeFill = (dirtyBytes - uncommittedBytes) / dirtyBytesMax;
@@ -365,7 +367,7 @@ export class Checkpointer {
 
   private get uncommittedBytes(): number {
     let bytes = 0;
-    for (const slot of this.slots) if (slot.hasUncommitted) bytes += slot.state.dirtyBytes;
+    for (const slot of this.slots) if (slot.hasUncommitted) bytes += slot.state.buffer.bytes;
     return bytes;
   }
 
@@ -375,6 +377,7 @@ export class Checkpointer {
     this.running ??= this.withLock(() => this.writeAll()).then(
       () => {
         this.running = undefined;
+        this.env.memory.writeBuffer.set(this.dirtyBytes);
         // A slot may have become due after the round finished writing. No other event would start another round
         // for it.
         if (this.dueSlots().some((slot) => !this.missedRounds.has(slot))) void this.runRound();
@@ -394,6 +397,7 @@ export class Checkpointer {
     await this.space.close();
     await this.running;
     await this.lockTail;
+    this.env.memory.writeBuffer.set(0);
   }
 
   private async writeAll(): Promise<void> {
@@ -424,7 +428,7 @@ export class Checkpointer {
     const frozenSlots: FrozenSlot[] = [];
     let bytes = 0;
     for (const slot of order) {
-      bytes += slot.state.unfrozenBytes;
+      bytes += slot.state.buffer.active.bytes;
       if (frozenSlots.length > 0 && bytes > this.settings.checkpointBytesMax) break;
       remaining.delete(slot);
       const freeze = this.slots.has(slot) ? slot.freeze() : undefined;
@@ -437,12 +441,9 @@ export class Checkpointer {
   /** Returns the slot's unfrozen data as a fraction of the amount at which it stalls. */
   private fillOf({ state, awaitsCheckpoint }: CheckpointTarget): number {
     if (awaitsCheckpoint) return 1;
-    const { unfrozenBytes, pages } = state;
+    const { bytes, pages } = state.buffer.active;
     const { checkpointBytesMax, slotDirtyBytesMax } = this.settings;
-    return Math.max(
-      unfrozenBytes / slotDirtyBytesMax,
-      (unfrozenBytes - pages.unfrozenBytes) / checkpointBytesMax,
-    );
+    return Math.max(bytes / slotDirtyBytesMax, (bytes - pages.bytes) / checkpointBytesMax);
   }
 
   private dueSlots(): CheckpointTarget[] {

@@ -16,11 +16,12 @@ import type { Configuration } from '../../raft/message.js';
 import { invariant } from '../../util/assert.js';
 import type { Applier } from '../apply/applier.js';
 import type { SlotClock } from '../model/slot-clock.js';
+import type { Layer } from '../state/buffer/layer.js';
 import type { StateMeta } from '../state/record-codec.js';
-import type { FrozenState, SlotState } from '../state/slot-state.js';
+import type { SlotState } from '../state/slot-state.js';
 
 interface Frozen {
-  readonly state: FrozenState;
+  readonly state: Layer;
   readonly meta: Omit<StateMeta, 'configuration'>;
   /** The Raft configuration at the frozen index. Undefined until that index is committed. */
   configuration: Configuration | undefined;
@@ -50,7 +51,7 @@ export class Freezer {
    * Freezes the state if necessary, and returns it if it may be written now. `durableIndex` is the applied
    * index of the last checkpoint.
    */
-  freeze(durableIndex: number): { readonly frozen: FrozenState; readonly meta: StateMeta } | undefined {
+  freeze(durableIndex: number): { readonly frozen: Layer; readonly meta: StateMeta } | undefined {
     this.frozen ??= this.freezeNow(durableIndex);
     if (this.frozen?.configuration === undefined) return undefined;
     const { state, meta, configuration } = this.frozen;
@@ -73,7 +74,7 @@ export class Freezer {
    * flight.
    */
   drop(): void {
-    if (this.frozen !== undefined) this.state.dropFrozen();
+    if (this.frozen !== undefined) this.state.buffer.thaw();
     this.frozen = undefined;
   }
 
@@ -95,7 +96,7 @@ export class Freezer {
     // The slot may have been stalled, and can now accept more dirty data.
     this.deps.wake();
     return {
-      state: state.freeze(),
+      state: state.buffer.freeze(),
       meta,
       configuration: isCommitted ? this.deps.status.configuration : undefined,
     };

@@ -7,9 +7,9 @@
  * limit their number. Changes reach the storage engine with the next checkpoint, under the *state id*: the
  * key prefix of the replica's current data. The records are included in snapshots, and survive FLUSHALL.
  */
-import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
+import type { Engine } from '../../storage/engine/engine.js';
 import { readAllRows } from '../../storage/engine/rows.js';
-import { internalKey, internalRange, parseInternalKey } from './key-encoding.js';
+import { internalRange, parseInternalKey } from './key-encoding.js';
 
 /** The Unix time in milliseconds, as text, at which `talus salvage` or a skipped write last made the state depart from its log. */
 export const SALVAGE_RECORD = 'salvaged';
@@ -18,20 +18,13 @@ export const SALVAGE_RECORD = 'salvaged';
 export type InternalChanges = ReadonlyMap<string, Buffer | undefined>;
 
 export class InternalRecords {
-  private dirty = new Map<string, Buffer | undefined>();
-  /** Size of the names and values that the next `freeze` will return. */
-  dirtyBytes = 0;
   /** Total value size per name prefix. Computed on first use and maintained from then on. */
   private readonly bytesByPrefix = new Map<string, number>();
 
   constructor(private readonly rows = new Map<string, Buffer>()) {}
 
-  get hasUnwritten(): boolean {
-    return this.dirty.size > 0;
-  }
-
-  get dirtyNames(): Iterable<string> {
-    return this.dirty.keys();
+  get all(): InternalChanges {
+    return this.rows;
   }
 
   get(name: string): Buffer | undefined {
@@ -55,44 +48,19 @@ export class InternalRecords {
     return bytes;
   }
 
-  publish(changes: InternalChanges): void {
+  /** Changes only the copy in memory. See `SlotState.publishInternal`. */
+  apply(changes: InternalChanges): void {
     for (const [name, value] of changes) {
       const deltaBytes = (value?.length ?? 0) - (this.rows.get(name)?.length ?? 0);
       for (const [prefix, bytes] of this.bytesByPrefix)
         if (name.startsWith(prefix)) this.bytesByPrefix.set(prefix, bytes + deltaBytes);
       if (value === undefined) this.rows.delete(name);
       else this.rows.set(name, value);
-      this.dirty.set(name, value);
-      this.dirtyBytes += name.length + (value?.length ?? 0);
     }
-  }
-
-  /**
-   * Marks all records dirty. Called when FLUSHALL switches to a new state id, under which the engine has no
-   * rows yet.
-   */
-  markAllDirty(): void {
-    this.dirty = new Map();
-    this.dirtyBytes = 0;
-    this.publish(new Map(this.rows));
-  }
-
-  freeze(): InternalChanges {
-    const { dirty } = this;
-    this.dirty = new Map();
-    this.dirtyBytes = 0;
-    return dirty;
   }
 }
 
 export async function loadInternalRecords(engine: Engine, stateId: number): Promise<InternalRecords> {
   const rows = await readAllRows(engine, internalRange(stateId));
   return new InternalRecords(new Map(rows.map(([key, value]) => [parseInternalKey(key), value])));
-}
-
-export function* internalWrites(stateId: number, changes: InternalChanges): Iterable<EngineWrite> {
-  for (const [name, value] of changes) {
-    const key = internalKey(stateId, name);
-    yield value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value };
-  }
 }

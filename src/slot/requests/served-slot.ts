@@ -38,7 +38,7 @@ export interface RequestSettings {
   readonly readBytesMax: number;
 }
 
-export interface ServedSlot<R> extends Pick<IndexedSlot, 'disks' | 'isClosed'> {
+export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
   fatal(error: unknown): void;
   readonly env: Env;
   readonly stateMachine: StateMachine<R>;

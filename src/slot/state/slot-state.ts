@@ -1,17 +1,15 @@
 /**
  * The in-memory state of one slot (a shard): a write-back cache (buffer pool) on top of the slot's rows in
  * the storage engine. The Raft log makes writes durable, so applying an entry changes only this cache, and
- * *checkpoints* write the changes to the engine later. A checkpoint calls `freeze` to capture the dirty data,
- * writes it while commands continue, and then calls `thaw`.
+ * *checkpoints* write the changes to the engine later. Until then they are also listed in the write buffer
+ * (`slot/state/buffer/write-buffer.ts`).
  *
  * Each key has a *record* with its type, expiry and value, cached by *name* (the key as a latin1 string). A
  * large value is stored in separate *pages* under its *generation*, an id that is never reused. All engine
  * keys of the slot start with `stateId`, and a *state pointer* in the engine says which id is current.
  *
  * Invariants:
- * - `cachedRecords` holds every key whose current version is not in the engine. Those records are either
- *   `dirty` (changed since the last freeze) or `frozen` (being written by a checkpoint), and are never
- *   evicted.
+ * - `cachedRecords` holds every key whose current version is not in the engine. Those records are never evicted.
  * - `keys`, `expiry` and the cached records change together, and never while a handler is running (see
  *   `slot/state/view.ts`).
  * - Clearing the state switches to a new `stateId` in memory immediately. The next checkpoint switches the
@@ -24,29 +22,27 @@ import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { recordKey, toKeyName } from '../model/key-encoding.js';
 import type { Interval } from '../model/position.js';
-import { isBefore } from '../model/position.js';
-import type { KeyRecord, ScanPosition, ScanRange } from '../model/txn.js';
+import type { KeyRecord } from '../model/txn.js';
 import { BODY_LIMITS, type BodyLimits, lastPageOf } from '../model/value-body.js';
 import { KeyLocks } from '../txn/key-locks.js';
+import { WriteBuffer } from './buffer/write-buffer.js';
 import {
   EXPIRY_WINDOW_SIZE,
   type ExpiryEntry,
   type ExpiryStatus,
   type ExpiryWindow,
-  readExpiries,
 } from './expiry/expiry-window.js';
 import { LongestLivedKey } from './expiry/longest-lived-key.js';
-import { type PostingLayer, PostingStore } from './index/posting-store.js';
+import { PostingWriter } from './index/posting-writer.js';
 import { KeyOwnership } from './key-ownership.js';
 import { type CachedRecord, nextExpiryOf, pagedValueOf, toCompactRecord } from './pool/cached-record.js';
-import { DirtyRecords } from './pool/dirty-records.js';
-import { type FrozenPages, type PageId, PagePool, type PinSet } from './pool/page-pool.js';
+import { type PageId, PagePool, type PinSet } from './pool/page-pool.js';
 import type { EvictionResult } from './pool/pool-stats.js';
 import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
 import { decodeRecord, isStringHead } from './record-codec.js';
-import { type LoadedRange, ScanIndex, scanPinName } from './scan/scan-index.js';
+import { ScanIndex } from './scan/scan-index.js';
 import type { SlotUsage } from './usage/slot-usage.js';
 import { Watches } from './watches.js';
 
@@ -72,21 +68,10 @@ const DEFAULT_OPTIONS: StateOptions = {
 /** An eviction pass ends after passing this many records for each one that it may evict, without evicting any. */
 const SCAN_FACTOR = 5;
 
-/** The changes that one checkpoint writes for this state. */
-export interface FrozenState {
-  readonly stateId: number;
-  /** Ids of the states that become garbage with this checkpoint. */
-  readonly abandonedStateIds: readonly number[];
-  readonly cachedRecords: DirtyRecords;
-  readonly pages: FrozenPages;
-  readonly internal: InternalChanges;
-  readonly postings: PostingLayer;
-}
-
 export class SlotState {
-  readonly pages = new PagePool();
-  /** The entries of secondary indexes that are not in the engine yet. */
-  readonly postings = new PostingStore();
+  readonly buffer: WriteBuffer;
+  readonly pages: PagePool;
+  readonly postings: PostingWriter;
   readonly watches = new Watches();
   readonly locks = new KeyLocks();
   /** Which of the table's keys this slot owns. */
@@ -95,10 +80,6 @@ export class SlotState {
   readonly order: RecordOrder;
   readonly scanIndex: ScanIndex;
   readonly cachedRecords: RecordCache;
-  private dirty: DirtyRecords;
-  private frozen: FrozenState | undefined;
-  /** The state ids that `clear` has replaced since the last freeze. */
-  private abandoned: number[] = [];
   /** The keys that expire next: the in-memory part of the expiry index. */
   expiry: ExpiryWindow;
   /** False until some key of this replica has had an expiry. `expiry` is empty until then. */
@@ -109,21 +90,15 @@ export class SlotState {
   keys: number;
   /** Number of records that the eviction hand has passed since it last evicted one. */
   private scannedSinceEviction = 0;
-  /** Incremented whenever the engine's content may have changed, which invalidates loads in flight. */
-  engineVersion = 0;
-  /**
-   * Number of calls to `freeze` that captured a change. As long as it is unchanged, no change applied from
-   * now on reaches the engine.
-   */
-  freezeCount = 0;
   readonly options: StateOptions;
   /** Set on the leader if the table has a size limit. */
   usage: SlotUsage | undefined;
 
   constructor(
-    private readonly engine: Engine,
-    private readonly newStateId: () => number,
-    public stateId: number,
+    readonly engine: Engine,
+    /** Allocates an id for a new, empty state. */
+    readonly allocateStateId: () => number,
+    stateId: number,
     existing: { readonly keys: number } | undefined,
     options: Partial<StateOptions> = {},
   ) {
@@ -131,7 +106,9 @@ export class SlotState {
     const { expiryWindowSize, isByRange, groupId } = this.options;
     this.order = new RecordOrder(isByRange, groupId);
     this.scanIndex = new ScanIndex(isByRange);
-    this.dirty = new DirtyRecords(isByRange);
+    this.buffer = new WriteBuffer(stateId);
+    this.pages = new PagePool(this.buffer);
+    this.postings = new PostingWriter(this.buffer);
     ({ expiry: this.expiry, internal: this.internal } = emptyResidentState(expiryWindowSize));
     this.cachedRecords = new RecordCache(existing === undefined || existing.keys === 0);
     this.keys = existing?.keys ?? 0;
@@ -143,21 +120,18 @@ export class SlotState {
     return this.ownership.mergeTarget?.isComplete ? { from: interval.from, to: interval.from } : interval;
   }
 
-  get dirtyBytes(): number {
-    const { frozen } = this;
-    if (frozen === undefined) return this.unfrozenBytes;
-    return this.unfrozenBytes + frozen.cachedRecords.bytes + frozen.pages.bytes + frozen.postings.bytes;
+  get stateId(): number {
+    return this.buffer.active.stateId;
   }
 
-  /** Size of the dirty data that the next freeze will capture. Writes slow down and then stall as it grows. */
-  get unfrozenBytes(): number {
-    return (
-      this.dirty.bytes + this.pages.unfrozenBytes + this.internal.dirtyBytes + this.postings.unfrozenBytes
-    );
+  /** Size of the rows that are in both the pool and the write buffer, and cannot be evicted. */
+  get unwrittenPoolBytes(): number {
+    const { active, frozen } = this.buffer;
+    return this.unwrittenRecordBytes + active.pages.bytes + (frozen?.pages.bytes ?? 0);
   }
 
   get poolBytes(): number {
-    return this.cachedRecords.bytes + this.pages.bytes + this.scanIndex.bytes + this.postings.bytes;
+    return this.cachedRecords.bytes + this.pages.bytes + this.scanIndex.bytes;
   }
 
   /** Whether every existing key has a cached record, so that no record needs to be loaded. */
@@ -166,9 +140,7 @@ export class SlotState {
   }
 
   get hasUnwritten(): boolean {
-    const hasNewId = this.abandoned.length > 0;
-    if (this.postings.unfrozenBytes > 0) return true;
-    return this.dirty.size > 0 || hasNewId || this.pages.hasUnwritten || this.internal.hasUnwritten;
+    return !this.buffer.active.isEmpty;
   }
 
   /** Loads the part of the state that is always in memory. Must be called once, before any other method. */
@@ -181,14 +153,8 @@ export class SlotState {
    * state is replaced.
    */
   get obsoleteStateIds(): readonly number[] {
-    const { frozen } = this;
-    const frozenIds = frozen === undefined ? [] : [...frozen.abandonedStateIds, frozen.stateId];
-    return [...new Set([...frozenIds, ...this.abandoned, this.stateId])];
-  }
-
-  /** Allocates an id for a new, empty state. */
-  allocateStateId(): number {
-    return this.newStateId();
+    const { active, frozen = active } = this.buffer;
+    return [...new Set([frozen, active].flatMap((layer) => [...layer.abandonedStateIds, layer.stateId]))];
   }
 
   /**
@@ -196,12 +162,10 @@ export class SlotState {
    * the part of that state that is always in memory: its internal records and its earliest expiries.
    */
   replace(stateId: number, keys: number, resident: ResidentState): void {
-    invariant(this.frozen === undefined, 'state was replaced while frozen', { stateId });
+    this.buffer.replace(stateId);
     this.watches.clear();
     this.clearCaches(keys === 0);
     this.usage = undefined;
-    this.abandoned = [];
-    this.stateId = stateId;
     this.keys = keys;
     this.setResident(resident);
   }
@@ -245,12 +209,7 @@ export class SlotState {
     if (paged && !liveGenerations.has(paged.generation.name))
       this.pages.retire(paged.generation, lastPageOf(paged), paged.bytes);
     const compact = record && toCompactRecord(record);
-    const cached = this.order.createRecord(
-      previous?.name ?? name,
-      compact,
-      previous?.storedExpireAtMs,
-      previous,
-    );
+    const cached = this.order.createRecord(previous?.name ?? name, compact, previous);
     this.keys += (record === undefined ? 0 : 1) - (previous?.record === undefined ? 0 : 1);
     this.longestLived.onKeyChanged(cached.name, record);
     const dueMs = nextExpiryOf(record);
@@ -259,24 +218,31 @@ export class SlotState {
       this.expiry.add({ expireAtMs: dueMs, name });
     }
     this.cachedRecords.put(cached, previous);
-    this.dirty.put(cached, previous);
+    cached.epoch = this.buffer.epoch;
+    this.buffer.active.records.put(cached);
+    this.buffer.moveExpiry(cached.name, nextExpiryOf(previous?.record), dueMs);
     if (this.scanIndex.bytes > 0) this.scanIndex.onKeyChanged(cached, previous);
     this.ownership.splitKeyCounter?.onKeyChanged(previous, cached);
     this.usage?.onKeyChanged(previous, cached);
     this.order.writeSampler?.observe(name);
   }
 
+  publishInternal(changes: InternalChanges): void {
+    this.internal.apply(changes);
+    for (const [name, value] of changes) this.buffer.active.internal.put({ name, value });
+  }
+
   /** Removes all keys immediately. The data on disk is garbage collected later. */
   clear(): void {
-    this.abandoned.push(this.stateId);
-    this.stateId = this.newStateId();
+    this.buffer.clear(this.allocateStateId());
     this.watches.onFlush((name) => this.findHead(name) === 'absent');
     this.clearCaches(true);
     this.keys = 0;
     this.expiry.clear();
     this.longestLived.clear();
     this.usage?.onCleared();
-    this.internal.markAllDirty();
+    // The internal records survive, but the engine has no rows under the new id yet.
+    this.publishInternal(this.internal.all);
   }
 
   /**
@@ -299,14 +265,15 @@ export class SlotState {
   /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
   async loadUncached(keys: readonly Buffer[], names: readonly string[], isBlind = false): Promise<void> {
     const forOverwrite = this.mayOmitValue(isBlind);
-    const { stateId, engineVersion } = this;
+    const { stateId } = this;
+    const isCurrent = this.buffer.guard();
     const values = await this.engine.getMany(
       keys.map((key) => recordKey(stateId, this.order.hashesOf(key), key)),
       { forOverwrite },
     );
     // If a checkpoint completed or the state was replaced during the read, the result may be older than a
     // record that has since been written and evicted.
-    if (stateId !== this.stateId || engineVersion !== this.engineVersion) return;
+    if (!isCurrent()) return;
     names.forEach((name, i) => {
       this.cacheLoaded(name, values[i], forOverwrite);
     });
@@ -330,71 +297,25 @@ export class SlotState {
 
   /** Like `loadUncached`, for pages. Returns the number of bytes added. */
   loadPages(needs: readonly PageId[]): Promise<number> {
-    const { stateId, engineVersion } = this;
-    const isStillValid = (): boolean => stateId === this.stateId && engineVersion === this.engineVersion;
-    return this.pages.load(this.engine, stateId, needs, isStillValid);
+    return this.pages.load(this.engine, this.stateId, needs, this.buffer.guard());
   }
 
   /** Loads the next batch of the expiry index. */
-  async loadExpiries(): Promise<void> {
-    const { stateId, engineVersion, expiry } = this;
-    const { horizon } = expiry;
-    if (horizon === undefined) return;
-    const { part, next } = await readExpiries(this.engine, stateId, horizon, expiry.windowSize);
-    // A checkpoint that completed during the read may have written entries that `part` lacks. If the horizon
-    // has moved, a different batch is needed.
-    if (stateId !== this.stateId || engineVersion !== this.engineVersion || horizon !== expiry.horizon)
-      return;
-    expiry.extend(part, next, this.unwrittenExpiries());
+  loadExpiries(): Promise<void> {
+    return this.expiry.load(this, this.stateId);
   }
 
-  private *unwrittenExpiries(): Iterable<ExpiryEntry> {
-    for (const { name, record } of this.unwritten()) {
-      const dueMs = nextExpiryOf(record);
-      if (dueMs !== undefined) yield { expireAtMs: dueMs, name };
-    }
-  }
-
-  /** Freezes all dirty data, to be written by one checkpoint. */
-  freeze(): FrozenState {
-    invariant(this.frozen === undefined, 'state was frozen twice');
-    const { stateId, abandoned: abandonedStateIds, dirty: cachedRecords } = this;
-    const internal = this.internal.freeze();
-    const [pages, postings] = [this.pages.freeze(), this.postings.freeze()];
-    // Pages change only together with their record.
-    if (cachedRecords.size + internal.size + postings.bytes > 0) this.freezeCount++;
-    this.frozen = { stateId, abandonedStateIds, cachedRecords, pages, internal, postings };
-    this.dirty = new DirtyRecords(this.order.isByRange);
-    this.abandoned = [];
-    return this.frozen;
-  }
-
-  /** Drops the frozen changes, because another state is replacing this one. */
-  dropFrozen(): void {
-    this.frozen = undefined;
-    this.pages.dropFrozen();
-    this.postings.dropFrozen();
-  }
-
-  /** Called once the frozen changes are synced to the engine. */
+  /** Called once the frozen layer is synced to the engine. Its records and pages are clean from then on. */
   thaw(): void {
-    const { frozen } = this;
-    invariant(frozen !== undefined, 'state was thawed without being frozen');
-    this.frozen = undefined;
-    this.engineVersion++;
-    this.pages.thaw();
-    this.postings.dropFrozen();
-    if (frozen.stateId !== this.stateId) return;
-    for (const written of frozen.cachedRecords) {
-      this.cachedRecords.onClean(written);
-      // Most writes do not change the expiry, so the lookup can be skipped.
-      if (written.record !== undefined && written.storedExpireAtMs === nextExpiryOf(written.record)) continue;
-      const current = this.cachedRecords.get(written.name);
-      if (current === undefined) continue;
-      current.storedExpireAtMs = nextExpiryOf(written.record);
+    const layer = this.buffer.thaw();
+    this.pages.onWritten(layer);
+    if (layer.stateId !== this.stateId) return;
+    const { cachedRecords } = this;
+    for (const written of layer.records) {
+      cachedRecords.onClean(written);
       // A tombstone is unnecessary while the cache is complete.
-      if (current === written && written.record === undefined && this.isFullyCached)
-        this.cachedRecords.drop(current);
+      if (written.record === undefined && this.isFullyCached && cachedRecords.get(written.name) === written)
+        cachedRecords.drop(written);
     }
   }
 
@@ -420,7 +341,7 @@ export class SlotState {
       const cached = cachedRecords.advanceHand();
       const { wasRecentlyUsed } = cached;
       cached.wasRecentlyUsed = false;
-      if (wasRecentlyUsed || this.isUnwritten(cached) || pinned.has(cached.name)) continue;
+      if (wasRecentlyUsed || this.buffer.isUnwritten(cached.epoch) || pinned.has(cached.name)) continue;
       cachedRecords.drop(cached);
       records++;
       this.scannedSinceEviction = 0;
@@ -429,48 +350,8 @@ export class SlotState {
     return { records, pages, hasMore: pages + records >= limit };
   }
 
-  private isUnwritten(cached: CachedRecord): boolean {
-    return this.dirty.has(cached) || this.frozen?.cachedRecords.has(cached) === true;
-  }
-
   private get unwrittenRecordBytes(): number {
-    return this.dirty.bytes + (this.frozen?.cachedRecords.bytes ?? 0);
-  }
-
-  /**
-   * Yields the newest version of every cached record that is not in the engine yet, approximately restricted
-   * to the given range.
-   */
-  *unwritten(from?: ScanPosition, to?: ScanPosition): Iterable<CachedRecord> {
-    if (this.frozen?.stateId === this.stateId) {
-      for (const cached of this.frozen.cachedRecords.between(from, to))
-        if (this.cachedRecords.get(cached.name) === cached) yield cached;
-    }
-    yield* this.dirty.between(from, to);
-  }
-
-  /** Returns the names of the internal records whose current version may not be in the engine. */
-  unwrittenInternalNames(): readonly string[] {
-    return [...(this.frozen?.internal.keys() ?? []), ...this.internal.dirtyNames];
-  }
-
-  /**
-   * Returns an end position that limits a scan range to about `count` unwritten records, because merging them
-   * with the engine's rows also takes time.
-   */
-  limitScanEnd(count: number, { from, to }: ScanRange): ScanPosition | undefined {
-    const ends = [this.dirty, this.frozen?.cachedRecords].map((records) =>
-      records?.positionAfter(count, from),
-    );
-    return ends.reduce(
-      (end, other) => (end === undefined || (other && isBefore(other, end)) ? other : end),
-      to,
-    );
-  }
-
-  /** Adds loaded keys to the scan index. `scanRange` is the missing range that caused the load. */
-  addScanRange(loaded: LoadedRange, scanRange: ScanRange): void {
-    this.scanIndex.add(loaded, scanPinName(scanRange), this.unwritten(loaded.from, loaded.to));
+    return this.buffer.active.records.bytes + (this.buffer.frozen?.records.bytes ?? 0);
   }
 
   private setResident({ expiry, internal }: ResidentState): void {
@@ -484,11 +365,9 @@ export class SlotState {
   private clearCaches(isEmptyState: boolean): void {
     this.ownership.splitKeyCounter?.cancel();
     this.cachedRecords.reset(isEmptyState);
-    this.dirty = new DirtyRecords(this.order.isByRange);
     this.scanIndex.clear();
     this.pages.clear();
     this.postings.clear();
-    this.engineVersion++;
   }
 
   private cacheLoaded(name: string, value: Buffer | undefined, forOverwrite: boolean): void {
@@ -496,7 +375,7 @@ export class SlotState {
     if (previous !== undefined && (forOverwrite || !previous.lacksValue)) return;
     if (value === undefined && this.isFullyCached) return;
     const record = value && decodeRecord(value);
-    const cached = this.order.createRecord(name, record && toCompactRecord(record), nextExpiryOf(record));
+    const cached = this.order.createRecord(name, record && toCompactRecord(record));
     cached.lacksValue = forOverwrite && value !== undefined && isStringHead(value);
     this.cachedRecords.put(cached, previous);
     this.cachedRecords.onClean(cached);

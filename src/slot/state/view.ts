@@ -35,13 +35,12 @@ import {
   type CachedRecord,
   type CompactRecord,
   expiryOf,
-  recordKind,
   shortStringOf,
   toKeyRecord,
 } from './pool/cached-record.js';
 import type { PageId } from './pool/page-pool.js';
 import type { ScanIndexPage } from './scan/scan-index.js';
-import type { ScanEntry } from './scan/scan-index-block.js';
+import { type ScanEntry, scanEntryOf } from './scan/scan-index-block.js';
 import type { ReadonlyLoadProgress } from './scan/scan-index-loader.js';
 import type { SlotState } from './slot-state.js';
 import { readFields, readItems, readSorted } from './values/collection-handles.js';
@@ -326,13 +325,7 @@ export abstract class BaseView implements View, PageReader {
       const position = this.state.order.positionOf(cached);
       if (isBefore(position, from) || (to !== undefined && !isBefore(position, to))) continue;
       if (record === undefined) entries.delete(name);
-      else
-        entries.set(name, {
-          position,
-          key: fromKeyName(name),
-          kind: recordKind(record),
-          expireAtMs: expiryOf(record),
-        });
+      else entries.set(name, scanEntryOf(cached, position));
     }
     const sorted = [...entries.values()].sort(this.isByRange ? compareByName : compareByHash);
     return isBackwards ? sorted.reverse() : sorted;

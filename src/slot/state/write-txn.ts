@@ -58,6 +58,7 @@ import {
 import type { PageId } from './pool/page-pool.js';
 import type { LoadProgress } from './scan/scan-index-loader.js';
 import type { SlotState } from './slot-state.js';
+import { TxnPageWrites, TxnWrites } from './txn-writes.js';
 import { editFields, editItems, editSorted, removeExpiredFields } from './values/collection-handles.js';
 import { copyKey } from './values/copy-key.js';
 import type { PageWriter } from './values/paged-collections.js';
@@ -65,7 +66,6 @@ import { editSparseBytes } from './values/sparse-bytes.js';
 import { editStream } from './values/stream-handles.js';
 import { editText, writeLongString } from './values/string-handles.js';
 import { BaseView } from './view.js';
-import { PageWriteBuffer, WriteBuffer } from './write-buffer.js';
 import { applyWriteSet, type WriteSet } from './write-set.js';
 
 /**
@@ -82,11 +82,11 @@ export interface GenerationCounter {
 
 export class WriteTxn extends BaseView implements Txn, PageWriter {
   /** Buffered records by name. An undefined record means that the key was deleted. */
-  private writes = new WriteBuffer();
+  private writes = new TxnWrites();
   /** Buffered page writes. Allocated lazily, because most commands have none. */
-  private pageWrites: PageWriteBuffer | undefined;
+  private pageWrites: TxnPageWrites | undefined;
   /** Buffered writes to internal records. Allocated lazily, because most commands have none. */
-  private internalWrites: WriteBuffer<Buffer> | undefined;
+  private internalWrites: TxnWrites<Buffer> | undefined;
   /**
    * Number of generations that this attempt has created. Only `commit` adds it to the entry's counter, so a
    * retry gets the same ids.
@@ -97,7 +97,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   /** True after `clear` (FLUSHALL or FLUSHDB). The committed keys are then invisible to this transaction. */
   private cleared = false;
   /** The writes that `clear` has discarded. They still count as changes for WATCH. */
-  private discarded: WriteBuffer[] | undefined;
+  private discarded: TxnWrites[] | undefined;
   /** True after a cross-slot transaction's flush, which deletes the keys one by one instead of clearing the slot. */
   dropsIndexes = false;
   /** The net change in the slot's key count. */
@@ -204,7 +204,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   putInternal(name: string, value: Buffer | undefined): void {
-    this.internalWrites ??= new WriteBuffer();
+    this.internalWrites ??= new TxnWrites();
     // Copy the value, because it may be a slice of a much larger request buffer.
     this.internalWrites.set(name, value && Buffer.from(value));
   }
@@ -247,7 +247,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   clear(): void {
     this.discarded ??= [];
     this.discarded.push(this.writes);
-    this.writes = new WriteBuffer();
+    this.writes = new TxnWrites();
     this.pageWrites = undefined;
     this.cleared = true;
     this.sizeChange = -this.state.keys;
@@ -267,7 +267,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   writePage(pageId: PageId, content: TreePage | undefined, newFrom: PageNumber): void {
-    this.pageWrites ??= new PageWriteBuffer();
+    this.pageWrites ??= new TxnPageWrites();
     this.pageWrites.write(pageId, content, newFrom);
   }
 
@@ -348,7 +348,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   private publishInternals(internalWrites: InternalChanges): void {
     const { internal, locks, cachedRecords, expiry, ownership } = this.state;
-    internal.publish(internalWrites);
+    this.state.publishInternal(internalWrites);
     ownership.applyChanges(internalWrites, internal);
     // Active expiry skips locked keys, so each key whose lock was just released is added to the expiry index
     // again. Its record is in memory.
@@ -368,7 +368,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return liveGenerations ?? NO_GENERATIONS;
   }
 
-  private publishPages(pageWrites: PageWriteBuffer, liveGenerations: ReadonlySet<string>): void {
+  private publishPages(pageWrites: TxnPageWrites, liveGenerations: ReadonlySet<string>): void {
     for (const { generation, newFrom, pages } of pageWrites.all) {
       if (!liveGenerations.has(generation.name)) continue;
       if (this.isNew(generation)) this.state.pages.addGeneration(generation);

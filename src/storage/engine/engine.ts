@@ -133,7 +133,7 @@ export interface EngineRange {
   /** Like `headsOnly`, but decided for each value. If this returns false for a head, the whole value is read. */
   readonly isHeadEnough?: (head: Buffer) => boolean;
   /** Iterates in descending key order. */
-  readonly isBackwards?: true;
+  readonly isBackwards?: boolean | undefined;
 }
 
 export interface EngineIterator {

@@ -87,3 +87,24 @@ export function readAllRows(
 ): Promise<(readonly [key: Buffer, value: Buffer])[]> {
   return readFirstRows(engine, range, Number.POSITIVE_INFINITY, (key, value) => [key, value] as const);
 }
+
+export type KeyedItem<Item> = readonly [key: Buffer, item: Item, valueBytes?: number];
+
+/** Applies changes to rows. Both are in iteration order, and a change without an item is a deletion. */
+export function overlay<Item>(
+  rows: readonly KeyedItem<Item>[],
+  changes: readonly KeyedItem<Item | undefined>[],
+  isBackwards = false,
+): KeyedItem<Item>[] {
+  const merged: KeyedItem<Item>[] = [];
+  let at = 0;
+  for (const change of changes) {
+    for (; at < rows.length; at++) {
+      const order = rows[at]![0].compare(change[0]);
+      if (isBackwards ? order < 0 : order > 0) break;
+      if (order !== 0) merged.push(rows[at]!);
+    }
+    if (change[1] !== undefined) merged.push(change as KeyedItem<Item>);
+  }
+  return merged.concat(rows.slice(at));
+}

@@ -1,9 +1,9 @@
 /**
  * The in-memory part of a slot's expiry index: the keys that expire next, ordered by (`expireAtMs`, name).
  *
- * The complete index consists of the expiry rows in the storage engine and the dirty records that have not
- * been checkpointed. Memory holds only the entries before the *horizon*, so its size is limited however many
- * keys have an expiry. Later entries are loaded in batches when they become due (`slot/state/slot-state.ts`).
+ * The complete index consists of the expiry rows in the storage engine and in the write buffer.
+ * The window holds only the entries before the *horizon*, so its size is limited however many
+ * keys have an expiry. Later entries are loaded in batches when they become due.
  *
  * Invariant: if a live key's expiry is before the horizon, it is in the window.
  *
@@ -15,7 +15,10 @@
 import type { Engine } from '../../../storage/engine/engine.js';
 import { readFirstRows } from '../../../storage/engine/rows.js';
 import { invariant } from '../../../util/assert.js';
-import { expiryKey, expiryRange, fromKeyName, parseExpiryKey, toKeyName } from '../../model/key-encoding.js';
+import { SortedSet } from '../../../util/sorted-set.js';
+import { expiryRange, parseExpiryKey, toKeyName } from '../../model/key-encoding.js';
+import { type RowSource, readMerged } from '../buffer/merged-cursor.js';
+import { EXPIRIES } from '../buffer/row-kinds.js';
 
 export interface ExpiryEntry {
   readonly expireAtMs: number;
@@ -36,7 +39,7 @@ export interface DueEntries {
 }
 
 /**
- * Number of entries loaded in one batch. When the window grows to twice this size, it is trimmed back to it.
+ * Number of entries loaded in one batch. The window holds at most twice as many.
  * An entry takes about 50 bytes.
  */
 export const EXPIRY_WINDOW_SIZE = 4096;
@@ -47,14 +50,7 @@ const START: ExpiryEntry = { expireAtMs: 0, name: '' };
 export class ExpiryWindow {
   /** True while so many keys have expired that no read should wait for their removal (active-expiry.ts). */
   hasBacklog = false;
-  /**
-   * Entries that arrived in sorted order, as those loaded from the engine do. The entries before index `at`
-   * have been consumed.
-   */
-  private sortedEntries: ExpiryEntry[] = [];
-  private at = 0;
-  /** All other entries, in a min-heap. */
-  private heap: ExpiryEntry[] = [];
+  private entries = new SortedSet<ExpiryEntry>(EXPIRIES);
   /**
    * The first entry that is not in the window, or a lower bound for it. Undefined if the window contains all
    * entries.
@@ -76,7 +72,7 @@ export class ExpiryWindow {
 
   /** Number of entries in memory. */
   get size(): number {
-    return this.sortedEntries.length - this.at + this.heap.length;
+    return this.entries.size;
   }
 
   /** The position from which the next batch must be loaded. */
@@ -91,38 +87,32 @@ export class ExpiryWindow {
 
   add(entry: ExpiryEntry): void {
     if (this.horizonEntry !== undefined && compare(entry, this.horizonEntry) >= 0) return;
-    this.push(entry);
+    this.entries.put(entry);
     this.enforceLimit();
   }
 
-  /**
-   * Adds `part`, a batch loaded from the engine, and moves the horizon to `next`, or to the end if `next` is
-   * undefined. `unwritten` holds the expiries of changes that have not reached the engine yet; those in the
-   * batch's range are added too.
-   */
-  extend(
-    part: readonly ExpiryEntry[],
-    next: ExpiryEntry | undefined,
-    unwritten: Iterable<ExpiryEntry>,
-  ): void {
-    const from = this.horizonEntry;
-    invariant(from !== undefined, 'expiry window was extended although it is already complete', {
-      part: part.length,
+  /** Loads the next batch of the index. */
+  async load(source: RowSource, stateId: number): Promise<void> {
+    const { horizon, windowSize: count } = this;
+    if (horizon === undefined) return;
+    const reader = { kind: EXPIRIES, stored: parseExpiryEntry, buffered: (entry: ExpiryEntry) => entry };
+    const range = { from: EXPIRIES.key(stateId, horizon), to: expiryRange(stateId).to, count };
+    await readMerged(source, reader, range, (part, next) => {
+      // If the horizon has moved, a different batch is needed.
+      if (horizon === this.horizon) this.extend(part, next && parseExpiryEntry(next));
     });
+  }
+
+  /** Adds the entries between the horizon and `next`, which becomes the new horizon. */
+  extend(part: readonly ExpiryEntry[], next: ExpiryEntry | undefined): void {
+    invariant(this.horizonEntry !== undefined, 'expiry window was extended although it is already complete');
     this.horizonEntry = next;
-    this.sortedEntries = [...this.sortedEntries.slice(this.at), ...part];
-    this.at = 0;
-    for (const entry of unwritten) {
-      const isPastOldHorizon = compare(entry, from) >= 0;
-      if (isPastOldHorizon && (next === undefined || compare(entry, next) < 0)) this.push(entry);
-    }
+    for (const entry of part) this.entries.put(entry);
     this.enforceLimit();
   }
 
   clear(): void {
-    this.sortedEntries = [];
-    this.at = 0;
-    this.heap = [];
+    this.entries = new SortedSet<ExpiryEntry>(EXPIRIES);
     this.horizonEntry = undefined;
   }
 
@@ -136,9 +126,7 @@ export class ExpiryWindow {
     const unknown: ExpiryEntry[] = [];
     for (let head = this.head; candidates.length < limit && head !== undefined; head = this.head) {
       if (head.expireAtMs > nowMs) break;
-      this.dropHead();
-      const last = candidates.at(-1);
-      if (last !== undefined && compare(last, head) === 0) continue;
+      this.entries.delete(head);
       const status = classify(head);
       if (status !== 'stale') candidates.push(head);
       if (status === 'unknown') unknown.push(head);
@@ -146,9 +134,7 @@ export class ExpiryWindow {
     const needsLoad = candidates.length < limit && this.nextMs <= nowMs;
     this.requeuedCount = 0;
     if (unknown.length === 0 && !needsLoad) return { due: candidates, unknown, needsLoad };
-    // Put the entries back at the front, since all other entries sort after them.
-    this.sortedEntries = [...candidates, ...this.sortedEntries.slice(this.at)];
-    this.at = 0;
+    for (const entry of candidates) this.entries.put(entry);
     this.requeuedCount = candidates.length;
     return { due: [], unknown, needsLoad };
   }
@@ -156,91 +142,31 @@ export class ExpiryWindow {
   /** Returns true if `predicate` holds for any due entry, or if entries beyond the horizon may be due. */
   someDue(nowMs: number, predicate: (entry: ExpiryEntry) => boolean): boolean {
     if (this.horizonEntry !== undefined && this.horizonEntry.expireAtMs <= nowMs) return true;
-    const matches = (entry: ExpiryEntry): boolean => entry.expireAtMs <= nowMs && predicate(entry);
-    return this.sortedEntries.slice(this.at).some(matches) || this.heap.some(matches);
+    for (const entry of this.entries) {
+      if (entry.expireAtMs > nowMs) break;
+      if (predicate(entry)) return true;
+    }
+    return false;
   }
 
   /** Drops the leading entries that are known to be stale. */
   dropStale(classify: (entry: ExpiryEntry) => ExpiryStatus): void {
-    while (this.head !== undefined && classify(this.head) === 'stale') this.dropHead();
+    while (this.head !== undefined && classify(this.head) === 'stale') this.entries.delete(this.head);
   }
 
   /** The earliest entry in memory. */
   private get head(): ExpiryEntry | undefined {
-    const next = this.sortedEntries[this.at];
-    const other = this.heap[0];
-    if (next === undefined || other === undefined) return next ?? other;
-    return compare(next, other) <= 0 ? next : other;
+    return this.entries.first;
   }
 
-  private dropHead(): void {
-    if (this.head === this.sortedEntries[this.at]) this.at++;
-    else this.pop();
-  }
-
-  /**
-   * Trims the window to the earliest entries. Also removes duplicates, which occur when a key is given an
-   * expiry that it had before.
-   */
   private enforceLimit(): void {
-    if (this.size <= this.requeuedCount + 2 * this.windowSize) return;
-    const sorted = [...this.sortedEntries.slice(this.at), ...this.heap].sort(compare);
-    const unique = sorted.filter((entry, i) => i === 0 || compare(sorted[i - 1]!, entry) !== 0);
-    const keepCount = this.requeuedCount + this.windowSize;
-    this.sortedEntries = unique.slice(0, keepCount);
-    this.at = 0;
-    this.heap = [];
-    if (unique.length > keepCount) this.horizonEntry = unique[keepCount];
-  }
-
-  private push(entry: ExpiryEntry): void {
-    this.heap.push(entry);
-    this.siftUp(this.heap.length - 1);
-  }
-
-  private pop(): void {
-    const last = this.heap.pop()!;
-    if (this.heap.length > 0) {
-      this.heap[0] = last;
-      this.siftDown(0);
-    }
-  }
-
-  private siftUp(start: number): void {
-    let at = start;
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (compare(this.heap[parent]!, this.heap[at]!) <= 0) return;
-      this.swap(at, parent);
-      at = parent;
-    }
-  }
-
-  private siftDown(start: number): void {
-    let at = start;
-    for (;;) {
-      let smallest = at;
-      for (const child of [2 * at + 1, 2 * at + 2]) {
-        if (child < this.heap.length && compare(this.heap[child]!, this.heap[smallest]!) < 0)
-          smallest = child;
-      }
-      if (smallest === at) return;
-      this.swap(at, smallest);
-      at = smallest;
-    }
-  }
-
-  private swap(a: number, b: number): void {
-    const moved = this.heap[a]!;
-    this.heap[a] = this.heap[b]!;
-    this.heap[b] = moved;
+    const { entries, requeuedCount, windowSize } = this;
+    while (entries.size > requeuedCount + 2 * windowSize) this.horizonEntry = entries.delete(entries.last!);
   }
 }
 
 function compare(a: ExpiryEntry, b: ExpiryEntry): number {
-  if (a.expireAtMs !== b.expireAtMs) return a.expireAtMs - b.expireAtMs;
-  if (a.name === b.name) return 0;
-  return a.name < b.name ? -1 : 1;
+  return a.expireAtMs - b.expireAtMs || EXPIRIES.compare(a, b);
 }
 
 /**
@@ -252,24 +178,9 @@ export async function loadExpiryWindow(
   windowSize = EXPIRY_WINDOW_SIZE,
 ): Promise<ExpiryWindow> {
   const expiry = new ExpiryWindow(false, windowSize);
-  const { part, next } = await readExpiries(engine, stateId, expiry.horizon!, windowSize);
-  expiry.extend(part, next, []);
+  const rows = await readFirstRows(engine, expiryRange(stateId), windowSize + 1, parseExpiryEntry);
+  expiry.extend(rows.slice(0, windowSize), rows[windowSize]);
   return expiry;
-}
-
-/**
- * Reads up to `limit` rows of the expiry index, starting at the given entry. Also returns the entry that
- * follows them.
- */
-export async function readExpiries(
-  engine: Engine,
-  stateId: number,
-  { expireAtMs, name }: ExpiryEntry,
-  limit: number,
-): Promise<{ readonly part: readonly ExpiryEntry[]; readonly next: ExpiryEntry | undefined }> {
-  const range = { from: expiryKey(stateId, expireAtMs, fromKeyName(name)), to: expiryRange(stateId).to };
-  const rows = await readFirstRows(engine, range, limit + 1, parseExpiryEntry);
-  return { part: rows.slice(0, limit), next: rows[limit] };
 }
 
 function parseExpiryEntry(row: Buffer): ExpiryEntry {

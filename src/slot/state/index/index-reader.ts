@@ -1,29 +1,39 @@
 /** Gives queries and background work access to a slot's postings and documents, in time slices. */
 import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../../runtime/env.js';
-import type { Engine } from '../../../storage/engine/engine.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
+import { toLatin1 } from '../../../util/bytes.js';
 import {
   type DerivedIndex,
   type IndexReader,
   type IndexTask,
+  type Posting,
   type PostingBatch,
   type PostingReader,
+  parsePostingKey,
+  postingKey,
   StateReplaced,
 } from '../../model/secondary-index.js';
 import { PageFault, type View } from '../../model/txn.js';
+import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
+import { type NamedRow, POSTINGS } from '../buffer/row-kinds.js';
 import type { Loader } from '../pool/loader.js';
 import { LoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
 import { ReadView } from '../view.js';
 
-/** Number of buffered postings that are sorted between two checks of the time slice. */
-const SORT_BATCH_SIZE = 2000;
+/** A batch ends early once its values have this size. */
+const BATCH_BYTES_MAX = 1024 * 1024;
+
+const POSTING_READER: RowReader<NamedRow<string>, Posting> = {
+  kind: POSTINGS,
+  stored: (key, value) => [parsePostingKey(key), toLatin1(value)],
+  buffered: ({ name, value }) => [name, value!],
+};
 
 export interface IndexedSlot {
   readonly env: Env;
   readonly state: SlotState;
   readonly loader: Loader;
-  readonly disks: { readonly engine: Engine };
   readonly isClosed: boolean;
 }
 
@@ -41,33 +51,51 @@ export class SlotPostingReader implements PostingReader {
     count: number,
     onBatch: (batch: PostingBatch) => void,
   ): Promise<void> {
-    const { state, disks } = this.slot;
-    let isDone = false;
-    while (!isDone) {
-      for (const layer of state.postings.layers) while (!layer.sort(SORT_BATCH_SIZE)) await this.yieldIfDue();
+    const { state } = this.slot;
+    const range = { from: postingKey(state.stateId, from), to: postingKey(state.stateId, to) };
+    for (let isDone = false; !isDone; ) {
       this.checkState();
-      await state.postings
-        .sweep(disks.engine, state, { from, to, count }, (batch) => {
+      await readMerged(
+        state,
+        POSTING_READER,
+        { ...range, count, bytesMax: BATCH_BYTES_MAX },
+        (postings, next) => {
           this.checkState();
           isDone = true;
-          onBatch(batch);
-        })
-        .catch(this.onReadFailed);
+          onBatch({ postings, next: next && parsePostingKey(next) });
+        },
+      ).catch(this.onReadFailed);
     }
   }
 
   async getMany(rows: readonly string[]): Promise<readonly (string | undefined)[]> {
-    const { state, disks } = this.slot;
     for (;;) {
       this.checkState();
-      const values = await state.postings.getMany(disks.engine, state, rows).catch(this.onReadFailed);
-      if (values !== undefined) return values;
+      const isCurrent = this.slot.state.buffer.guard();
+      const stored = await this.readStored(rows);
+      if (stored !== undefined && isCurrent())
+        return stored.map((row) => (this.findBuffered(row.name) ?? row).value);
     }
   }
 
-  getCurrent(row: string): Promise<{ readonly value: string | undefined } | undefined> {
-    const { state, disks } = this.slot;
-    return state.postings.getCurrent(disks.engine, state, row).catch(this.onReadFailed);
+  async getCurrent(row: string): Promise<{ readonly value: string | undefined } | undefined> {
+    const buffered = this.findBuffered(row);
+    if (buffered !== undefined) return buffered;
+    const isValid = this.slot.state.buffer.guardPointInTime();
+    const stored = await this.readStored([row]);
+    return isValid() ? stored?.[0] : undefined;
+  }
+
+  private findBuffered(name: string): NamedRow<string> | undefined {
+    const probe = { name, value: undefined };
+    const [older, newer] = this.slot.state.buffer.layers();
+    return newer?.postings.get(probe) ?? older!.postings.get(probe);
+  }
+
+  private async readStored(rows: readonly string[]): Promise<readonly NamedRow<string>[] | undefined> {
+    const { engine, stateId } = this.slot.state;
+    const values = await engine.getMany(rows.map((row) => postingKey(stateId, row))).catch(this.onReadFailed);
+    return values?.map((value, at) => ({ name: rows[at]!, value: value && toLatin1(value) }));
   }
 
   monotonicMs(): number {

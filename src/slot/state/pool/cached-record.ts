@@ -34,16 +34,8 @@ export interface CachedRecord {
    * not box.
    */
   hash32: number;
-  /**
-   * The expiry time that the engine's expiry index has for this key. That index row must be deleted when the
-   * expiry changes.
-   */
-  storedExpireAtMs: number | undefined;
-  /**
-   * The record's index in the list of dirty records to which it was added
-   * (`slot/state/pool/dirty-records.ts`).
-   */
-  dirtyIndex: number | undefined;
+  /** See `WriteBuffer.epoch`. */
+  epoch: number;
   /** True if the record was used since the eviction hand last passed it, which gives it a second chance. */
   wasRecentlyUsed: boolean;
   /** True if the record is dropped as soon as it is not needed (`slot/state/pool/record-cache.ts`). */
@@ -149,7 +141,6 @@ export const NOT_HASHED = 0;
 export function createCachedRecord(
   name: string,
   record: CompactRecord | undefined,
-  storedExpireAtMs: number | undefined,
   initialHash: typeof HASH_UNKNOWN | typeof NOT_HASHED,
   previous?: CachedRecord,
 ): CachedRecord {
@@ -159,8 +150,7 @@ export function createCachedRecord(
     record,
     hash14,
     hash32: previous?.hash32 ?? 0,
-    storedExpireAtMs,
-    dirtyIndex: undefined,
+    epoch: 0,
     wasRecentlyUsed: false,
     isTransient: false,
     lacksValue: false,

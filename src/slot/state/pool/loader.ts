@@ -18,7 +18,6 @@
 
 import type { Env } from '../../../runtime/env.js';
 import { isCorruption } from '../../../storage/corruption.js';
-import type { Engine } from '../../../storage/engine/engine.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
 import { invariant } from '../../../util/assert.js';
 import { ChurnMap } from '../../../util/churn-map.js';
@@ -50,7 +49,6 @@ const EVICTIONS_PER_PASS_MAX = 2000;
 /** The members of `Slot` that the loader uses. */
 export interface LoaderDeps {
   readonly env: Env;
-  readonly disks: { readonly engine: Engine };
   readonly shared: { readonly stats: PoolStats; readonly pool: SharedPool };
   announceStall(forMs: number): void;
   fatal(error: unknown): void;
@@ -222,8 +220,7 @@ export class Loader {
       if (need.kind === 'record' && !this.isCached(pinNameOf(need), need.forOverwrite))
         await this.state.loadUncached([need.key], [pinNameOf(need)], need.forOverwrite);
       if (need.kind === 'expiries') await this.state.loadExpiries();
-      if (need.kind === 'range')
-        await loadScanRange(this.deps.disks.engine, this.state, need.scanRange, progress);
+      if (need.kind === 'range') await loadScanRange(this.state, need.scanRange, progress);
     }
   }
 
@@ -293,13 +290,13 @@ export class Loader {
 
   /** Counts only clean bytes, because dirty records and pages have a separate limit. */
   private get cleanBytes(): number {
-    return this.state.poolBytes - this.state.dirtyBytes;
+    return this.state.poolBytes - this.state.unwrittenPoolBytes;
   }
 
   private evict(budgetBytes: number): void {
     const { state, pins } = this;
     const { stats } = this.deps.shared;
-    const bytes = state.dirtyBytes + Math.floor(budgetBytes * EVICTION_TARGET_RATIO);
+    const bytes = state.unwrittenPoolBytes + Math.floor(budgetBytes * EVICTION_TARGET_RATIO);
     const { records, pages, hasMore } = state.evict(bytes, pins, EVICTIONS_PER_PASS_MAX);
     stats.recordsEvicted += records;
     stats.pagesEvicted += pages;
@@ -322,7 +319,6 @@ export class Loader {
     owner: object,
   ): Promise<void> {
     const { state } = this;
-    const { engine } = this.deps.disks;
     for (let from = 0; from < needs.length; from += LOAD_BATCH_SIZE) {
       const loads = new Set<Promise<void>>();
       for (let at = from; at < Math.min(needs.length, from + LOAD_BATCH_SIZE); at++) {
@@ -336,7 +332,7 @@ export class Loader {
     if (pages.length > 0) await this.loadPages(pages, owner);
     for (const need of needs) {
       if (need.kind === 'expiries') await state.loadExpiries();
-      if (need.kind === 'range') await loadScanRange(engine, state, need.scanRange, progress);
+      if (need.kind === 'range') await loadScanRange(state, need.scanRange, progress);
       if (need.kind !== 'announceStall') continue;
       await announceLongRead(this.deps, need.entries);
       // Allow twice as many entries, because each further announcement restarts the command.

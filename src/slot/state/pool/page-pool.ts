@@ -4,12 +4,9 @@
  * its *generation*, an id that is never reused after the key is deleted or overwritten. The pool has one page
  * table per generation, and evicts clean pages with the clock algorithm.
  *
- * Changes reach the storage engine through checkpoints. A checkpoint calls `freeze` to capture the dirty
- * pages, writes them while commands continue, and then calls `thaw`.
- *
  * Invariants:
- * - A page table holds every page whose current version is not in the storage engine: dirty pages (changed
- *   since the last freeze) and frozen pages (being written by a checkpoint). These are never evicted.
+ * - A page table holds every page whose current version is not in the storage engine. These pages are
+ *   also in the write buffer (`slot/state/buffer/write-buffer.ts`), and are never evicted.
  * - A retired generation, whose key was deleted or overwritten, has no page table, so all of its pages leave
  *   memory at once. The next checkpoint writes none of them. Instead, the batch that removes the key writes a
  *   *reclaim row*, a marker that schedules the pages for garbage collection (`slot/checkpoint/page-gc.ts`).
@@ -24,18 +21,16 @@ import { pageKey } from '../../model/page-keys.js';
 import type { Generation } from '../../model/value-body.js';
 import { cellCount, decodePage, pageSize } from '../../tree/page.js';
 import type { PageNumber, TreePage } from '../../tree/tree.js';
+import type { Layer } from '../buffer/layer.js';
+import { compareGenerations, type PageRow } from '../buffer/row-kinds.js';
+import type { WriteBuffer } from '../buffer/write-buffer.js';
 import { isSparse, ZERO_PAGE } from '../values/sparse-pages.js';
 import { ChangedPage } from './changed-page.js';
 import type { EvictionResult } from './pool-stats.js';
 
-/**
- * A page in the buffer pool. Unless it is frozen, its content may be replaced or modified in place
- * (`slot/state/pool/changed-page.ts`). A frozen page is immutable.
- */
-export interface CachedPage {
-  /** Undefined if the page was freed. */
-  content: TreePage | undefined;
-  bytes: number;
+export interface CachedPage extends PageRow {
+  /** See `WriteBuffer.epoch`. */
+  readonly epoch: number;
   /**
    * True if the page was read since the eviction hand last passed it, which gives it a second chance. This
    * keeps the upper levels of active trees in memory.
@@ -46,14 +41,7 @@ export interface CachedPage {
 /** The cached pages of one generation. */
 class PageTable {
   readonly pages = new Map<PageNumber, CachedPage>();
-  dirty = new Map<PageNumber, CachedPage>();
-  /**
-   * Dirty pages with this number or higher are new. Nothing in the engine refers to them yet, so a large
-   * checkpoint may write them ahead of its atomic batch.
-   */
-  newFrom = Number.POSITIVE_INFINITY;
   bytes = 0;
-  dirtyBytes = 0;
 
   constructor(
     readonly generation: Generation,
@@ -62,34 +50,9 @@ class PageTable {
   ) {}
 }
 
-/** The pages of one generation that a checkpoint is writing. */
-export interface FrozenPageTable {
-  readonly generation: Generation;
-  readonly pages: ReadonlyMap<PageNumber, CachedPage>;
-  readonly newFrom: PageNumber;
-}
-
-interface RetiredGeneration {
-  readonly generation: Generation;
-  /** If this is set, the checkpoint deletes the pages up to this one instead of writing a reclaim row. */
-  readonly lastPage: PageNumber | undefined;
-}
-
-export interface FrozenPages {
-  readonly pageTables: ReadonlyMap<string, FrozenPageTable>;
-  readonly retired: readonly RetiredGeneration[];
-  readonly bytes: number;
-}
-
 export interface PageId {
   readonly generation: Generation;
   readonly page: PageNumber;
-}
-
-export interface EvictionCandidate {
-  readonly pageTable: PageTable;
-  readonly page: PageNumber;
-  readonly cached: CachedPage;
 }
 
 /**
@@ -106,6 +69,7 @@ export interface PinSet {
  */
 const PAGE_OVERHEAD_BYTES = 480;
 const ROW_OVERHEAD_BYTES = 4;
+const TOMBSTONE_BYTES = 96;
 /**
  * An eviction pass examines at most this many pages per page that it may evict, so that it does not block the
  * event loop.
@@ -124,13 +88,6 @@ export function pagePinName({ generation, page }: PageId): string {
 
 export class PagePool {
   private pageTables = new Map<string, PageTable>();
-  private dirtyPageTables = new Set<PageTable>();
-  private retired: RetiredGeneration[] = [];
-  /** The sum of their `lastPage`. */
-  private directPages = 0;
-  private frozen: FrozenPages | undefined;
-  /** Size of the dirty pages that the next freeze will capture. */
-  unfrozenBytes = 0;
   /**
    * Counts the calls to `retire` and `clear`, so that `load` can detect one that happened during its read.
    */
@@ -147,14 +104,12 @@ export class PagePool {
   /** The approximate size of the values that were given a reclaim row and still have pages. */
   garbageBytes = 0;
 
+  constructor(readonly buffer: WriteBuffer) {}
+
   /** Whether the engine may still have pages of retired generations, with or without a reclaim row. */
   get mayHaveGarbage(): boolean {
-    const retired = this.retired.length + (this.frozen?.retired.length ?? 0);
-    return this.mayHaveReclaimRows || this.isBeingReclaimed || retired > 0;
-  }
-
-  get hasUnwritten(): boolean {
-    return this.dirtyPageTables.size > 0 || this.retired.length > 0;
+    const hasRetired = this.buffer.layers().some(({ reclaims }) => reclaims.size > 0);
+    return this.mayHaveReclaimRows || this.isBeingReclaimed || hasRetired;
   }
 
   /** Returns a cached page, or undefined if it must be loaded from the engine. */
@@ -166,13 +121,6 @@ export class PagePool {
     if (cached.content === undefined) invariant(false, 'read of a freed page', { ...generation, page });
     cached.wasRecentlyUsed = true;
     return cached.content;
-  }
-
-  /** Returns the newest version of each page of a live generation that may not be in the engine yet. */
-  unwritten({ name }: Generation): ReadonlyMap<PageNumber, CachedPage> {
-    const pages = new Map(this.frozen?.pageTables.get(name)?.pages);
-    for (const [page, cached] of this.pageTables.get(name)?.dirty ?? []) pages.set(page, cached);
-    return pages;
   }
 
   isFullyCached({ name }: Generation): boolean {
@@ -194,11 +142,7 @@ export class PagePool {
     newFrom: PageNumber,
   ): void {
     const pageTable = this.getOrCreatePageTable(generation);
-    pageTable.newFrom = Math.min(pageTable.newFrom, newFrom);
-    this.dirtyPageTables.add(pageTable);
-    const { dirtyBytes } = pageTable;
-    for (const [page, content] of pages) this.put(pageTable, page, content);
-    this.unfrozenBytes += pageTable.dirtyBytes - dirtyBytes;
+    for (const [page, content] of pages) this.put(pageTable, page, content, page >= newFrom);
   }
 
   /** Drops a generation that no key refers to any longer. It never had a page beyond `lastPage`. */
@@ -206,75 +150,49 @@ export class PagePool {
     const pageTable = this.pageTables.get(generation.name);
     if (pageTable !== undefined) {
       this.bytes -= pageTable.bytes;
-      this.unfrozenBytes -= pageTable.dirtyBytes;
-      this.dirtyPageTables.delete(pageTable);
+      this.discardWrites(generation);
       this.pageTables.delete(generation.name);
       // The eviction hand may still be iterating over this page table.
       pageTable.pages.clear();
     }
-    const isDirect = lastPage <= DIRECT_PAGES_MAX.generation && this.directPages < DIRECT_PAGES_MAX.slot;
-    if (isDirect) this.directPages += lastPage;
-    else this.garbageBytes += bytes;
-    this.retired.push({ generation, lastPage: isDirect ? lastPage : undefined });
+    const { pages, reclaims } = this.buffer.active;
+    if (lastPage <= DIRECT_PAGES_MAX.generation && pages.size < DIRECT_PAGES_MAX.slot) {
+      for (let page = 1; page <= lastPage; page++)
+        pages.put({ generation, page, content: undefined, bytes: TOMBSTONE_BYTES, isNew: false });
+    } else {
+      reclaims.put(generation);
+      this.garbageBytes += bytes;
+    }
     this.retirements++;
   }
 
-  /**
-   * Drops all pages, because the slot's data was flushed or replaced. Frozen pages are kept until they are
-   * written.
-   */
+  private discardWrites(generation: Generation): void {
+    const { pages } = this.buffer.active;
+    const discarded: PageRow[] = [];
+    for (const row of pages.seek((other) => compareGenerations(other.generation, generation) < 0)) {
+      if (row.generation.name !== generation.name) break;
+      discarded.push(row);
+    }
+    for (const row of discarded.reverse()) pages.delete(row);
+  }
+
+  /** Drops all pages, because the slot's data was flushed or replaced. */
   clear(): void {
     this.pageTables = new Map();
     this.clockHand = this.allPages();
-    this.dirtyPageTables = new Set();
-    this.retired = [];
-    this.directPages = 0;
     this.bytes = 0;
-    this.unfrozenBytes = 0;
     this.mayHaveReclaimRows = true;
     this.retirements++;
   }
 
-  freeze(): FrozenPages {
-    invariant(this.frozen === undefined, 'pages were frozen before the previously frozen pages were written');
-    const pageTables = new Map<string, FrozenPageTable>();
-    for (const pageTable of this.dirtyPageTables) {
-      pageTables.set(pageTable.generation.name, {
-        generation: pageTable.generation,
-        pages: pageTable.dirty,
-        newFrom: pageTable.newFrom,
-      });
-      pageTable.dirty = new Map();
-      pageTable.newFrom = Number.POSITIVE_INFINITY;
-      pageTable.dirtyBytes = 0;
-    }
-    this.frozen = { pageTables, retired: this.retired, bytes: this.unfrozenBytes };
-    this.dirtyPageTables = new Set();
-    this.retired = [];
-    this.directPages = 0;
-    this.unfrozenBytes = 0;
-    return this.frozen;
-  }
-
-  /** Drops frozen pages that will never be written. The caller calls `clear` next. */
-  dropFrozen(): void {
-    this.frozen = undefined;
-  }
-
-  /** Called once the frozen pages are in the engine. */
-  thaw(): void {
-    const { frozen } = this;
-    this.frozen = undefined;
-    if (frozen === undefined) return;
-    if (frozen.retired.some(({ lastPage }) => lastPage === undefined)) this.mayHaveReclaimRows = true;
-    for (const [name, { pages }] of frozen.pageTables) {
-      const pageTable = this.pageTables.get(name);
-      if (pageTable === undefined) continue;
+  /** Called once a frozen layer is in the engine. */
+  onWritten({ pages, reclaims }: Layer): void {
+    if (reclaims.size > 0) this.mayHaveReclaimRows = true;
+    for (const row of pages) {
       // A freed page is never requested again, so its tombstone can be dropped.
-      for (const [page, cached] of pages) {
-        if (cached.content === undefined && pageTable.pages.get(page) === cached)
-          this.drop(pageTable, page, cached);
-      }
+      if (row.content !== undefined) continue;
+      const cached = this.pageTables.get(row.generation.name)?.pages.get(row.page);
+      if (cached === row) this.drop(cached);
     }
   }
 
@@ -310,10 +228,7 @@ export class PagePool {
         );
       const pageTable = this.getOrCreatePageTable(generation);
       if (pageTable.pages.has(page)) return;
-      const content = bytes === undefined ? ZERO_PAGE : decodePage(bytes);
-      const cached = { content, bytes: pageCost(content), wasRecentlyUsed: false };
-      pageTable.pages.set(page, cached);
-      this.grow(pageTable, cached.bytes);
+      this.cache(pageTable, page, bytes === undefined ? ZERO_PAGE : decodePage(bytes), 0);
     });
     return this.bytes - before;
   }
@@ -341,22 +256,19 @@ export class PagePool {
     return { pages, hasMore: false };
   }
 
-  private *allPages(): Generator<EvictionCandidate, undefined> {
-    for (const pageTable of this.pageTables.values())
-      for (const [page, cached] of pageTable.pages) yield { pageTable, page, cached };
+  private *allPages(): Generator<CachedPage, undefined> {
+    for (const { pages } of this.pageTables.values()) yield* pages.values();
   }
 
-  private canEvict({ pageTable, page, cached }: EvictionCandidate, pinned: PinSet): boolean {
+  private canEvict(cached: CachedPage, pinned: PinSet): boolean {
     const { wasRecentlyUsed } = cached;
     cached.wasRecentlyUsed = false;
-    if (wasRecentlyUsed || pageTable.dirty.get(page) === cached) return false;
-    const { generation } = pageTable;
-    return !this.isFrozen(pageTable, page, cached) && !pinned.has(pagePinName({ generation, page }));
+    return !wasRecentlyUsed && !this.buffer.isUnwritten(cached.epoch) && !pinned.has(pagePinName(cached));
   }
 
-  private evictOne({ pageTable, page, cached }: EvictionCandidate): void {
+  private evictOne(cached: CachedPage): void {
     this.scannedSinceEviction = 0;
-    this.drop(pageTable, page, cached);
+    const pageTable = this.drop(cached);
     pageTable.isComplete = false;
     if (pageTable.pages.size === 0) this.pageTables.delete(pageTable.generation.name);
   }
@@ -371,43 +283,45 @@ export class PagePool {
     return pageTable;
   }
 
-  private put(pageTable: PageTable, page: PageNumber, changed: TreePage | undefined): void {
-    const before = pageTable.dirty.get(page);
-    const isChanged = changed instanceof ChangedPage;
-    if (isChanged && changed.tryApplyInPlace(before?.content)) return;
-    if (isChanged && before === undefined && this.tryChangeCleanPage(pageTable, page, changed)) return;
-    const content = isChanged ? changed.poolPage : changed;
-    const bytes = pageCost(content);
-    const deltaBytes = bytes - (before?.bytes ?? 0);
-    pageTable.dirtyBytes += deltaBytes;
-    if (before !== undefined) {
-      // The page is dirty and not frozen, so it can be updated in place.
-      before.content = content;
-      before.bytes = bytes;
-      this.grow(pageTable, deltaBytes);
+  private put(pageTable: PageTable, page: PageNumber, changed: TreePage | undefined, isNew: boolean): void {
+    const { epoch, active } = this.buffer;
+    const before = pageTable.pages.get(page);
+    const content = changed instanceof ChangedPage ? this.applyChanges(before, changed) : changed;
+    if (before?.epoch !== epoch) {
+      const cached = this.cache(pageTable, page, content, epoch);
+      cached.isNew = active.pages.put(cached)?.isNew ?? isNew;
       return;
     }
-    const cached = { content, bytes, wasRecentlyUsed: false };
-    pageTable.dirty.set(page, cached);
-    this.grow(pageTable, bytes - (pageTable.pages.get(page)?.bytes ?? 0));
-    pageTable.pages.set(page, cached);
+    const deltaBytes = pageCost(content) - before.bytes;
+    before.content = content;
+    before.bytes += deltaBytes;
+    active.pages.bytes += deltaBytes;
+    this.grow(pageTable, deltaBytes);
   }
 
   /**
-   * Modifies a clean page in place and marks it as dirty. A filter that is larger than the dirty data limit is
-   * checkpointed so often that nearly every change hits a page that is not dirty.
+   * Modifies a page in place, unless a checkpoint or a snapshot may still read it. That includes clean pages: a filter
+   * that is larger than the dirty data limit is checkpointed so often that nearly every change hits one.
    */
-  private tryChangeCleanPage(pageTable: PageTable, page: PageNumber, changed: ChangedPage): boolean {
-    const cached = pageTable.pages.get(page);
-    if (cached === undefined || this.isFrozen(pageTable, page, cached)) return false;
-    if (!changed.tryApplyInPlace(cached.content)) return false;
-    pageTable.dirty.set(page, cached);
-    pageTable.dirtyBytes += cached.bytes;
-    return true;
+  private applyChanges(before: CachedPage | undefined, changed: ChangedPage): TreePage | undefined {
+    const isMutable =
+      before && (before.epoch === this.buffer.epoch || !this.buffer.isUnwritten(before.epoch));
+    return isMutable && changed.tryApplyInPlace(before.content) ? before.content : changed.poolPage;
   }
 
-  private isFrozen({ generation }: PageTable, page: PageNumber, cached: CachedPage): boolean {
-    return this.frozen?.pageTables.get(generation.name)?.pages.get(page) === cached;
+  private cache(
+    pageTable: PageTable,
+    page: PageNumber,
+    content: TreePage | undefined,
+    epoch: number,
+  ): CachedPage {
+    const { generation, pages } = pageTable;
+    const before = pages.get(page);
+    const bytes = pageCost(content);
+    const cached = { generation, page, content, bytes, epoch, isNew: false, wasRecentlyUsed: false };
+    pages.set(page, cached);
+    this.grow(pageTable, bytes - (before?.bytes ?? 0));
+    return cached;
   }
 
   private grow(pageTable: PageTable, deltaBytes: number): void {
@@ -415,12 +329,13 @@ export class PagePool {
     this.bytes += deltaBytes;
   }
 
-  private drop(pageTable: PageTable, page: PageNumber, cached: CachedPage): void {
-    if (pageTable.dirty.get(page) === cached)
-      invariant(false, 'dropped a dirty page from the buffer pool', { ...pageTable.generation, page });
+  private drop({ generation, page, bytes, epoch }: CachedPage): PageTable {
+    if (this.buffer.isUnwritten(epoch))
+      invariant(false, 'dropped a dirty page from the buffer pool', { ...generation, page });
+    const pageTable = this.pageTables.get(generation.name)!;
     pageTable.pages.delete(page);
-    pageTable.bytes -= cached.bytes;
-    this.bytes -= cached.bytes;
+    this.grow(pageTable, -bytes);
+    return pageTable;
   }
 }
 

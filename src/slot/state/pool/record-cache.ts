@@ -81,7 +81,7 @@ export class RecordCache {
     }
     this.recordBytes -= cachedBytes(previous);
     // Loading a key in order to change it is one use, but changing it twice is not.
-    cached.isTransient = previous.isTransient && previous.dirtyIndex === undefined;
+    cached.isTransient = previous.isTransient && previous.epoch === 0;
     cached.wasRecentlyUsed = previous.wasRecentlyUsed;
   }
 

@@ -7,7 +7,7 @@
  * (`slot/state/scan/cursors.ts`), and a sample of recently written keys for choosing a split key
  * (`node/splits/split-key.ts`).
  */
-import { type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
+import { type KeyHashes, keyHashesOf, parseRecordKey, toKeyName } from '../../model/key-encoding.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, type Interval, isWithin } from '../../model/position.js';
 import type { ScanPosition } from '../../model/txn.js';
 import { ScanCursors } from '../scan/cursors.js';
@@ -49,17 +49,14 @@ export class RecordOrder {
     return this.isByRange ? cached.name : hashPositionOf(cached);
   }
 
-  /**
-   * Creates the cache entry for a key. `storedExpireAtMs` is the key's time in the engine's expiry index, and
-   * `previous` is the key's previous cache entry.
-   */
-  createRecord(
-    name: string,
-    record: CompactRecord | undefined,
-    storedExpireAtMs?: number,
-    previous?: CachedRecord,
-  ): CachedRecord {
-    return createCachedRecord(name, record, storedExpireAtMs, this.initialHash, previous);
+  /** Returns the position of the record with this engine key. */
+  positionOfRow(row: Buffer): ScanPosition {
+    return this.isByRange ? toKeyName(parseRecordKey(row).key) : row.readUIntBE(4, 6);
+  }
+
+  /** Creates the cache entry for a key. `previous` is the key's previous cache entry. */
+  createRecord(name: string, record: CompactRecord | undefined, previous?: CachedRecord): CachedRecord {
+    return createCachedRecord(name, record, this.initialHash, previous);
   }
 }
 

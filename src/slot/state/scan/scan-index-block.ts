@@ -34,6 +34,11 @@ export interface ScanEntry {
   readonly expireAtMs: number | undefined;
 }
 
+/** Returns the entry of a key that exists. */
+export function scanEntryOf({ name, record }: CachedRecord, position: ScanPosition): ScanEntry {
+  return { position, key: fromLatin1(name), kind: recordKind(record!), expireAtMs: expiryOf(record) };
+}
+
 /** The keys that a scan has collected so far. */
 export interface ScanPageBuilder {
   readonly rows: ScanEntry[];

@@ -1,30 +1,23 @@
 /**
  * Loads ranges of the scan index, the in-memory cache of key names that serves SCAN
  * (`slot/state/scan/scan-index.ts`). A scan that reaches an uncached range throws a page fault, and restarts
- * after the load. Key names are read in order from the records in the storage engine, under the replica's key
- * prefix `stateId`, and are then merged with the changes that have not been checkpointed.
+ * after the load. Key names are read with the merged cursor.
  *
  * A key's *position* is its place in scan order: a number made of its hashes, which several keys may share,
  * or its name in a range-partitioned table (one that is sorted by key). A scan can resume only at a position,
  * so the keys of one position are always loaded together.
  */
 
-import type { Engine, EngineRange, EngineRow } from '../../../storage/engine/engine.js';
-import { readNextRows } from '../../../storage/engine/rows.js';
-import { pushAll } from '../../../util/lists.js';
-import {
-  hashPosition,
-  parseRecordKey,
-  recordRangeEnd,
-  recordRangeStart,
-  toKeyName,
-} from '../../model/key-encoding.js';
-import { isBefore } from '../../model/position.js';
+import type { EngineRange } from '../../../storage/engine/engine.js';
+import { parseRecordKey, recordRangeEnd, recordRangeStart } from '../../model/key-encoding.js';
 import type { ScanPosition, ScanRange } from '../../model/txn.js';
+import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
+import { RECORDS } from '../buffer/row-kinds.js';
+import type { CachedRecord } from '../pool/cached-record.js';
 import { decodeRecordHead } from '../record-codec.js';
 import type { SlotState } from '../slot-state.js';
-import type { LoadedRange } from './scan-index.js';
-import type { ScanEntry } from './scan-index-block.js';
+import { scanPinName } from './scan-index.js';
+import { type ScanEntry, scanEntryOf } from './scan-index-block.js';
 
 /** Minimum number of keys per load, because most scans continue beyond their current page. */
 const KEYS_LOADED_MIN = 500;
@@ -53,90 +46,44 @@ export class LoadProgress {
  */
 export type ReadonlyLoadProgress = Partial<Readonly<LoadProgress>>;
 
-/**
- * Loads the first part of a missing scan range, without separating keys that share a position.
- */
-export async function loadScanRange(
-  engine: Engine,
-  state: SlotState,
-  scanRange: ScanRange,
-  progress: LoadProgress,
-): Promise<void> {
-  const { engineVersion, stateId } = state;
+/** Loads the first part of a missing scan range. If a checkpoint interferes, the command faults again. */
+export function loadScanRange(state: SlotState, scanRange: ScanRange, progress: LoadProgress): Promise<void> {
+  const { order, scanIndex } = state;
+  const { from, to, isBackwards } = scanRange;
   const count = Math.max(scanRange.count, Math.min(KEYS_LOADED_MIN * 2 ** progress.loads++, KEYS_LOADED_MAX));
-  const to = scanRange.isBackwards ? scanRange.to : state.limitScanEnd(count, scanRange);
-  const limitedRange = { ...scanRange, to, count };
-  const loaded = await (scanRange.isBackwards ? readBackward : readForward)(engine, stateId, limitedRange);
-  // If a checkpoint completed or the state was replaced during the read, the rows may be stale. They are
-  // discarded, and the command faults again.
-  if (stateId === state.stateId && engineVersion === state.engineVersion)
-    state.addScanRange(loaded, scanRange);
-}
-
-function readForward(engine: Engine, stateId: number, range: ScanRange): Promise<LoadedRange> {
-  const parseEntry = typeof range.from === 'string' ? parseNameOrderedEntry : parseHashOrderedEntry;
-  return readRecordRows(engine, stateId, range, { headsOnly: true }, parseEntry);
-}
-
-/**
- * Reads about `count` keys. If the range has more, the result ends before the last position that was read,
- * because further keys may share it. If all keys read so far share one position, reading continues until
- * another position appears.
- */
-export async function readRecordRows<Entry extends { readonly position: ScanPosition }>(
-  engine: Engine,
-  stateId: number,
-  { from, to, count }: ScanRange,
-  options: Pick<EngineRange, 'headsOnly' | 'isHeadEnough'>,
-  parseEntry: (...row: EngineRow) => Entry,
-): Promise<{ readonly from: ScanPosition; readonly to: ScanPosition | undefined; readonly rows: Entry[] }> {
-  const end = to === undefined ? recordRangeEnd(stateId) : recordRangeStart(stateId, to);
-  const cursor = engine.iterate({ from: recordRangeStart(stateId, from), to: end, ...options });
-  // Read one extra row to detect whether there are more.
-  const rows = await readNextRows(cursor, count + 1, parseEntry);
-  const isOnePosition = (): boolean => rows[0]!.position === rows.at(-1)!.position;
-  let isExhausted = rows.length <= count;
-  while (!isExhausted && isOnePosition()) {
-    const more = await readNextRows(cursor, 1, parseEntry);
-    pushAll(rows, more);
-    isExhausted = more.length === 0;
-  }
-  await cursor.close();
-  if (isExhausted) return { from, to, rows };
-  const next = rows.at(-1)!.position;
-  return { from, to: next, rows: rows.filter((row) => isBefore(row.position, next)) };
-}
-
-/** Reads backward. Used only in range-partitioned tables, where no two keys share a position. */
-async function readBackward(
-  engine: Engine,
-  stateId: number,
-  { from, to, count }: ScanRange,
-): Promise<LoadedRange> {
-  const end = to === undefined ? recordRangeEnd(stateId) : recordRangeStart(stateId, to);
-  const cursor = engine.iterate({
-    from: recordRangeStart(stateId, from),
-    to: end,
-    headsOnly: true,
-    isBackwards: true,
+  const reader: RowReader<CachedRecord, ScanEntry> = {
+    kind: RECORDS,
+    stored: (row, value) => {
+      const { kind, expireAtMs } = decodeRecordHead(value);
+      return { position: order.positionOfRow(row), key: parseRecordKey(row).key, kind, expireAtMs };
+    },
+    buffered: (cached) => scanEntryOf(cached, order.positionOf(cached)),
+  };
+  return readRecords(state, reader, { ...scanRange, count, headsOnly: true }, (rows, next) => {
+    // Only range-partitioned tables are read backward, so `next` is then a name.
+    const loaded = isBackwards
+      ? { from: next === undefined ? from : `${next}\0`, to, rows: rows.reverse() }
+      : { from, to: next ?? to, rows };
+    scanIndex.add(loaded, scanPinName(scanRange));
   });
-  const rows = await readNextRows(cursor, count + 1, parseNameOrderedEntry);
-  await cursor.close();
-  const entries = rows.slice(0, count).reverse();
-  return { from: rows.length > count ? entries[0]!.position : from, to, rows: entries };
 }
 
-function parseHashOrderedEntry(bytes: Buffer, value: Buffer): ScanEntry {
-  const { key, hashes } = parseRecordKey(bytes);
-  return toScanEntry(hashPosition(hashes), key, value);
-}
-
-function parseNameOrderedEntry(bytes: Buffer, value: Buffer): ScanEntry {
-  const { key } = parseRecordKey(bytes);
-  return toScanEntry(toKeyName(key), key, value);
-}
-
-function toScanEntry(position: ScanPosition, key: Buffer, value: Buffer): ScanEntry {
-  const { kind, expireAtMs } = decodeRecordHead(value);
-  return { position, key, kind, expireAtMs };
+/** Like `readMerged`, for a range of positions. It never separates the keys that share a position. */
+export async function readRecords<Entry extends { readonly position: ScanPosition }>(
+  state: SlotState,
+  reader: RowReader<CachedRecord, Entry>,
+  range: ScanRange & Pick<EngineRange, 'headsOnly' | 'isHeadEnough'>,
+  onBatch: (entries: Entry[], next: ScanPosition | undefined) => void,
+): Promise<void> {
+  const { stateId, order } = state;
+  const from = recordRangeStart(stateId, range.from);
+  const to = range.to === undefined ? recordRangeEnd(stateId) : recordRangeStart(stateId, range.to);
+  await readMerged(state, reader, { ...range, from, to }, (entries, nextRow) => {
+    const next = nextRow && order.positionOfRow(nextRow);
+    if (next === range.from) return readRecords(state, reader, { ...range, count: 2 * range.count }, onBatch);
+    return onBatch(
+      entries.filter(({ position }) => position !== next),
+      next,
+    );
+  });
 }

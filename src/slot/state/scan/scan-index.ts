@@ -16,7 +16,7 @@
  * Maintaining the blocks slows down writes. All blocks are therefore dropped once the number of changes since
  * the last scan exceeds the number of keys that they hold.
  */
-import { pushAll } from '../../../util/lists.js';
+import { partitionPoint, pushAll } from '../../../util/lists.js';
 import { ALL_NAMES } from '../../model/position.js';
 import type { ScanPosition, ScanRange } from '../../model/txn.js';
 import { type CachedRecord, type CompactRecord, expiryOf, recordKind } from '../pool/cached-record.js';
@@ -43,7 +43,7 @@ export interface MissingRange {
   readonly missing: ScanRange;
 }
 
-/** All keys that the engine has in the range [from, to). */
+/** All keys in the range [from, to). */
 export interface LoadedRange {
   readonly from: ScanPosition;
   /** Undefined means the end of the slot. */
@@ -129,11 +129,7 @@ export class ScanIndex {
     }
   }
 
-  /**
-   * Adds a loaded range. `unwritten` contains the records that are newer in memory than in the engine, in any
-   * order.
-   */
-  add(loaded: LoadedRange, pin: string, unwritten: Iterable<CachedRecord>): void {
+  add(loaded: LoadedRange, pin: string): void {
     // Another command may have loaded part of the range in the meantime.
     let from = sortKeyOfPosition(loaded.from);
     let to = endSortKey(loaded.to);
@@ -152,7 +148,6 @@ export class ScanIndex {
     const blocks = this.buildBlocks(loaded.rows, from, to, pin);
     pushAll(this.blocks, [...blocks, ...this.blocks.splice(at)]);
     for (const { costBytes } of blocks) this.bytes += costBytes;
-    for (const cached of unwritten) this.put(cached);
   }
 
   private buildBlocks(
@@ -223,14 +218,10 @@ export class ScanIndex {
 
   /** Returns the index of the block that contains the sort key, or else of the next block. */
   private blockIndexAt(sortKey: Buffer): number {
-    let [low, high] = [0, this.blocks.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const { to } = this.blocks[middle]!;
-      if (to === undefined || isSortKeyBefore(sortKey, to)) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return partitionPoint(this.blocks.length, (at) => {
+      const { to } = this.blocks[at]!;
+      return to !== undefined && !isSortKeyBefore(sortKey, to);
+    });
   }
 
   /** Returns the index of the last block that starts before the sort key. */

@@ -2,11 +2,14 @@
  * Lists a slot's keys with their sizes, one batch at a time, in order to measure the slot or to find keys to evict.
  * It bypasses the buffer pool, and does not read large strings or hashes from the value log.
  */
-import type { Engine } from '../../../storage/engine/engine.js';
-import { hashPosition, parseRecordKey, toKeyName } from '../../model/key-encoding.js';
+
+import { parseRecordKey, toKeyName } from '../../model/key-encoding.js';
 import type { ScanPosition } from '../../model/txn.js';
+import type { RowReader } from '../buffer/merged-cursor.js';
+import { RECORDS } from '../buffer/row-kinds.js';
+import type { CachedRecord } from '../pool/cached-record.js';
 import { decodeKeyExpiry, decodeRecord, headRulesOutPages } from '../record-codec.js';
-import { readRecordRows } from '../scan/scan-index-loader.js';
+import { readRecords } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
 import { keySize, storedKeySize } from './key-size.js';
 
@@ -27,49 +30,28 @@ export interface SweptBatch {
  * Reads about `count` keys. `onBatch` runs synchronously on the current state, including the changes that have not
  * been checkpointed. It is not called if a checkpoint or a state switch made the rows stale while they were read.
  */
-export async function sweepKeys(
-  engine: Engine,
+export function sweepKeys(
   state: SlotState,
   from: ScanPosition,
   count: number,
   onBatch: (batch: SweptBatch) => void,
 ): Promise<void> {
-  const { engineVersion, stateId } = state;
-  const range = { from, to: state.limitScanEnd(count, { from, count }), count };
-  const parse = (row: Buffer, value: Buffer, valueBytes = value.length) =>
-    parseRow(row, value, valueBytes, state.order.isByRange);
-  const { rows, to } = await readRecordRows(
-    engine,
-    stateId,
-    range,
-    { isHeadEnough: headRulesOutPages },
-    parse,
-  );
-  if (stateId !== state.stateId || engineVersion !== state.engineVersion) return;
-  const keys = new Map<string, SweptKey>(rows.map((row) => [row.name, row]));
-  for (const { name, record } of state.unwritten(from, to)) {
-    const expireAtMs = typeof record === 'object' ? record.expireAtMs : undefined;
-    if (record === undefined) keys.delete(name);
-    else keys.set(name, { name, bytes: keySize(name, record), expireAtMs });
-  }
-  onBatch({ keys: [...keys.values()], next: to });
-}
-
-function parseRow(
-  row: Buffer,
-  value: Buffer,
-  valueBytes: number,
-  isByRange: boolean,
-): SweptKey & { readonly position: ScanPosition } {
-  const { key, hashes } = parseRecordKey(row);
-  const name = toKeyName(key);
-  const bytes = headRulesOutPages(value)
-    ? storedKeySize(name, valueBytes)
-    : keySize(name, decodeRecord(value));
-  return {
-    name,
-    bytes,
-    expireAtMs: decodeKeyExpiry(value),
-    position: isByRange ? name : hashPosition(hashes),
+  const { order } = state;
+  const reader: RowReader<CachedRecord, SweptKey & { readonly position: ScanPosition }> = {
+    kind: RECORDS,
+    stored: (row, value, valueBytes = value.length) => {
+      const name = toKeyName(parseRecordKey(row).key);
+      const bytes = headRulesOutPages(value)
+        ? storedKeySize(name, valueBytes)
+        : keySize(name, decodeRecord(value));
+      return { name, bytes, expireAtMs: decodeKeyExpiry(value), position: order.positionOfRow(row) };
+    },
+    buffered: (cached) => {
+      const { name, record } = cached;
+      const expireAtMs = typeof record === 'object' ? record.expireAtMs : undefined;
+      return { name, bytes: keySize(name, record), expireAtMs, position: order.positionOf(cached) };
+    },
   };
+  const range = { from, count, isHeadEnough: headRulesOutPages };
+  return readRecords(state, reader, range, (keys, next) => onBatch({ keys, next }));
 }

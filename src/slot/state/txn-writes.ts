@@ -1,5 +1,5 @@
 /**
- * Write buffers with savepoints. They hold the uncommitted changes of a local transaction
+ * Maps with savepoints. They hold the uncommitted changes of a local transaction
  * (`slot/state/write-txn.ts`) to records and to pages.
  *
  * A *record* holds a key's type, expiry and value, and is buffered by *name* (the key as a latin1 string). A
@@ -24,7 +24,7 @@ interface PreviousValue<Value> {
  * Buffers changes to keys, as a map from name to record in which undefined means deleted. Most commands
  * change a single key, so no Map is allocated for the first one. Also used for changes to internal records.
  */
-export class WriteBuffer<Value = KeyRecord> {
+export class TxnWrites<Value = KeyRecord> {
   private size = 0;
   private name = '';
   private record: Value | undefined;
@@ -124,7 +124,7 @@ interface UndoRecord {
 }
 
 /** Buffers changes to the pages of large values, by generation, until they are committed or discarded. */
-export class PageWriteBuffer {
+export class TxnPageWrites {
   private readonly generations = new Map<string, GenerationWrites>();
   /** The undo log, which is recorded from the first savepoint on. */
   private undoLog: UndoRecord[] | undefined;

@@ -1,0 +1,75 @@
+/**
+ * A layer of the write buffer: the rows that changed between two freezes, in one sorted table per kind of row. A
+ * frozen layer is immutable, and its writes depend on nothing else, so it can be encoded at any time or place.
+ */
+import type { EngineWrite } from '../../../storage/engine/engine.js';
+import { SortedSet } from '../../../util/sorted-set.js';
+import { EXPIRIES, INTERNAL, PAGES, POSTINGS, RECLAIMS, RECORDS, type RowKind } from './row-kinds.js';
+
+export class Memtable<Row extends object> extends SortedSet<Row> {
+  bytes = 0;
+
+  constructor(readonly kind: RowKind<Row>) {
+    super(kind);
+  }
+
+  override put(row: Row): Row | undefined {
+    const previous = super.put(row);
+    this.bytes += this.kind.bytes(row) - (previous === undefined ? 0 : this.kind.bytes(previous));
+    return previous;
+  }
+
+  override delete(row: Row): Row | undefined {
+    const previous = super.delete(row);
+    if (previous !== undefined) this.bytes -= this.kind.bytes(previous);
+    return previous;
+  }
+}
+
+export class Layer {
+  /** In the order of their engine keys. */
+  readonly tables: Memtable<object>[] = [];
+  readonly records = this.addTable(RECORDS);
+  readonly pages = this.addTable(PAGES);
+  readonly expiries = this.addTable(EXPIRIES);
+  readonly postings = this.addTable(POSTINGS);
+  readonly reclaims = this.addTable(RECLAIMS);
+  readonly internal = this.addTable(INTERNAL);
+
+  constructor(
+    readonly stateId: number,
+    /** The states that become garbage when this layer is written. */
+    readonly abandonedStateIds: number[] = [],
+  ) {}
+
+  get bytes(): number {
+    let bytes = 0;
+    for (const table of this.tables) bytes += table.bytes;
+    return bytes;
+  }
+
+  get isEmpty(): boolean {
+    return this.abandonedStateIds.length === 0 && this.tables.every(({ size }) => size === 0);
+  }
+
+  tableOf<Row extends object>(kind: RowKind<Row>): Memtable<Row> {
+    return this.tables.find((table) => table.kind === kind) as Memtable<Row>;
+  }
+
+  private addTable<Row extends object>(kind: RowKind<Row>): Memtable<Row> {
+    const table = new Memtable(kind);
+    this.tables.push(table);
+    return table;
+  }
+}
+
+export function* encodeRows<Row>(
+  stateId: number,
+  kind: RowKind<Row>,
+  rows: Iterable<Row>,
+): Generator<EngineWrite> {
+  for (const row of rows) {
+    const key = kind.key(stateId, row);
+    yield kind.isDeleted(row) ? { kind: 'delete', key } : { kind: 'put', key, value: kind.value(row) };
+  }
+}
