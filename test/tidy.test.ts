@@ -22,6 +22,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   'import-export': ['rdb', 'resp', 'slot/model/hash-slot'],
   commands: [
     'slot/model/txn',
+    'slot/model/call-flags',
     'slot/state/keyspace',
     'slot/model/key-encoding',
     'slot/model/hash-slot',
@@ -53,6 +54,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'search/state-machine',
     'cluster/features',
     'slot/model/txn',
+    'slot/model/call-flags',
     'resp/reply',
     'resp/number',
   ],

@@ -62,6 +62,8 @@ export class CommandCalls implements CommandExecutor {
     private readonly environment: ScriptEnvironment,
     private readonly isReadOnly: boolean,
     private readonly engine: ScriptEngine,
+    /** The error for a command that may need more space, while there is none. */
+    private spaceError: string | undefined,
   ) {}
 
   get context(): ReadContext {
@@ -94,6 +96,11 @@ export class CommandCalls implements CommandExecutor {
     if (denied !== undefined) return denied;
     const isWriteCommand = mayReplicate(spec);
     if (this.isReadOnly && isWriteCommand) return READ_ONLY;
+    if (this.spaceError !== undefined) {
+      if (spec.flags.includes('denyoom')) return error(this.spaceError);
+      // As in Redis, a script that has begun to write is not stopped halfway.
+      if (spec.flags.includes('write')) this.spaceError = undefined;
+    }
     const rejectionReply =
       rejectionBeforeClaim(spec, originalArgv, this.context) ??
       validateRequest(request) ??

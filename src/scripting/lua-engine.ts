@@ -2,7 +2,9 @@
  * The Lua implementation of `ScriptEngine`, which the EVAL and FCALL commands use to run scripts and
  * functions.
  */
+
 import { CommandError } from '../commands/core/command-spec.js';
+import { LOW_DISK_SPACE, OVER_SIZE_LIMIT } from '../commands/core/errors.js';
 import type {
   FunctionLibrary,
   ScriptEngine,
@@ -11,6 +13,7 @@ import type {
   ScriptInput,
 } from '../commands/scripts/script-engine.js';
 import type { Reply } from '../resp/reply.js';
+import { checksOwnSpace, type Flagged, hasFlag, TABLE_FULL } from '../slot/model/call-flags.js';
 import { sha1Hex } from '../util/hashes.js';
 import { CommandCalls } from './command-calls.js';
 import { EvalScripts } from './eval-scripts.js';
@@ -56,7 +59,8 @@ export class LuaEngine implements ScriptEngine {
   /**
    * Creates the executor for the commands that one run calls. `flags` are the script's shebang flags, or
    * undefined if it declares none. As in Redis, a read-only command such as EVAL_RO accepts a script without
-   * flags and fails only its writes, but rejects a script that declares flags without `no-writes`.
+   * flags and fails only its writes, but rejects a script that declares flags without `no-writes`. A shortage of
+   * space is treated in the same way.
    */
   private createCommandCalls(
     environment: ScriptEnvironment,
@@ -65,6 +69,13 @@ export class LuaEngine implements ScriptEngine {
     const isReadOnly = flags?.has('no-writes') === true;
     if (environment.kind === 'read' && flags !== undefined && !isReadOnly)
       throw new CommandError('ERR Can not execute a script with write flag using *_ro command.');
-    return new CommandCalls(environment, isReadOnly || environment.kind === 'read', this);
+    const spaceError = isReadOnly || flags?.has('allow-oom') ? undefined : spaceErrorOf(environment.context);
+    if (spaceError !== undefined && flags !== undefined) throw new CommandError(spaceError);
+    return new CommandCalls(environment, isReadOnly || environment.kind === 'read', this, spaceError);
   }
+}
+
+function spaceErrorOf(context: Flagged): string | undefined {
+  if (!checksOwnSpace(context)) return undefined;
+  return hasFlag(context, TABLE_FULL) ? OVER_SIZE_LIMIT : LOW_DISK_SPACE;
 }

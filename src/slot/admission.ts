@@ -22,6 +22,7 @@
  * - The requests of one session pass each stage in arrival order.
  */
 
+import { CALL_FLAGS_LEVEL } from '../cluster/features.js';
 import { NO_MEMBER } from '../raft/message.js';
 import { invariant } from '../util/assert.js';
 import {
@@ -29,6 +30,7 @@ import {
   BlockedClients,
   type BlockedClientsDeps,
 } from './blocked/blocked-clients.js';
+import { checksOwnSpace, type SpaceShortage, withShortage } from './model/call-flags.js';
 import { toKeyName } from './model/key-encoding.js';
 import { containsKey, type Interval } from './model/position.js';
 import { hasKeylessCommand, keysIncludingWatched, type RequestBody } from './model/request-body.js';
@@ -79,10 +81,11 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     const reason = this.rejectionReason(request, expectedTerm);
     if (reason !== undefined) return request.done({ kind: 'rejected', reason });
     if (request.kind === 'write') {
+      const shortage = this.spaceShortage(request.body);
+      const flagged = shortage && this.flagScript(request, shortage);
+      if (flagged !== undefined) return this.execute(flagged, expectedTerm);
       if (this.tryReadOnlyFastPath(request)) return;
-      if (this.slot.isDiskFullFor(request.body))
-        return request.done({ kind: 'rejected', reason: 'diskFull' });
-      if (this.isTableFullFor(request.body)) return request.done({ kind: 'rejected', reason: 'tableFull' });
+      if (shortage !== undefined) return request.done({ kind: 'rejected', reason: shortage });
       const { unreadable } = this.slot;
       if (unreadable.blocksWrite(request.body))
         return request.done({ kind: 'rejected', reason: unreadable.rejection });
@@ -94,10 +97,21 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   }
 
   /** Cross-slot transactions are checked by their coordinator, which knows their commands. */
-  private isTableFullFor(body: RequestBody): boolean {
+  private spaceShortage(body: RequestBody): SpaceShortage | undefined {
+    if (this.slot.isDiskFullFor(body)) return 'diskFull';
     const { state, stateMachine } = this.slot;
-    if (state.usage?.isFull !== true || body.kind === 'step') return false;
-    return body.commands.some((argv) => stateMachine.mayNeedSpace?.(argv));
+    if (state.usage?.isFull !== true || body.kind === 'step' || checksOwnSpace(body)) return undefined;
+    return body.commands.some((argv) => stateMachine.mayNeedSpace?.(argv)) ? 'tableFull' : undefined;
+  }
+
+  /** Only running a script shows whether it needs space, so it is told about the shortage instead of being rejected. */
+  private flagScript(request: SlotRequest<R>, shortage: SpaceShortage): SlotRequest<R> | undefined {
+    const { body } = request;
+    const { peers, stateMachine } = this.slot;
+    if (body.kind !== 'pipelined' || checksOwnSpace(body) || peers.featureLevel() < CALL_FLAGS_LEVEL)
+      return undefined;
+    if (!body.commands.every((argv) => stateMachine.undeclaredKeys?.(argv) === 'claimed')) return undefined;
+    return { ...request, body: withShortage(body, shortage), done: (outcome) => request.done(outcome) };
   }
 
   /** Stage 2: checks the request against the locks of cross-slot transactions. */

@@ -107,7 +107,7 @@ export interface SlotStorage<S> {
     'shouldStallWrites' | 'writePressure' | 'isUncommittedFull' | 'exclusive' | 'runRound'
   >;
   /** `rejects` returns true if the disks of the slot's Raft group are too full for this write. */
-  readonly pressure: { rejects(slot: S, body: RequestBody): boolean };
+  readonly pressure: { rejects(slot: S, body: RequestBody, cluster: { featureLevel(): number }): boolean };
   /** Returns true if the tail of the log must not expire, because the next incremental backup will read it. */
   readonly backupsNeedLog?: (() => boolean) | undefined;
 }

@@ -443,7 +443,7 @@ export class Slot<R>
   }
 
   isDiskFullFor(body: RequestBody): boolean {
-    return this.disks.pressure.rejects(this, body);
+    return this.disks.pressure.rejects(this, body, this.peers);
   }
 
   report(event: SlotEvent): void {

@@ -20,6 +20,34 @@ function optionsFor(node: number): QueueOptions {
   return { connection: { host: '127.0.0.1', port: cluster.respPort(node), maxRetriesPerRequest: null } };
 }
 
+test('queues are cleaned while the table is full', async (context) => {
+  const client = await cluster.connect(1);
+  const queues = ['spread', '{tagged}'].map((name) => new Queue(name, optionsFor(1)));
+  context.after(async () => {
+    await client.query('CONFIG', 'SET', 'maxmemory', '0');
+    client.close();
+    await within('the limit is lifted', () =>
+      queues[0]!.add('send', {}).then(
+        () => true,
+        () => false,
+      ),
+    );
+    await Promise.all(queues.map((queue) => queue.close()));
+  });
+  for (const queue of queues) for (let number = 0; number < 10; number++) await queue.add('send', { number });
+  await client.query('CONFIG', 'SET', 'maxmemory', '1');
+  for (const queue of queues) {
+    await within('the table is full', () =>
+      queue.add('send', {}).then(
+        () => false,
+        (error) => /OOM/.test(error.message),
+      ),
+    );
+    assert.ok((await queue.clean(0, 1000, 'wait')).length >= 10);
+    assert.equal(await queue.getWaitingCount(), 0);
+  }
+});
+
 test('every job runs once, including delayed ones, while a node is killed', {
   timeout: 240_000,
 }, async () => {

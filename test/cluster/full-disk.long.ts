@@ -101,6 +101,14 @@ test('when disks fill up and are freed under load, leaders move, reads continue 
   assert.equal(await send(client, 'GET', key), JSON.stringify({ kind: 'bulk', text: value }));
   assert.equal(await send(client, 'DEL', key), JSON.stringify({ kind: 'integer', value: 1 }));
   load.acknowledged.delete(key);
+  for (const keys of [
+    ['1', 'a'],
+    ['3', 'a', 'b', 'c'],
+  ]) {
+    assert.match(await send(client, 'EVAL', "return redis.call('incr', KEYS[1])", ...keys), /^fail: MISCONF/);
+    const cleanUp = "redis.call('del', unpack(KEYS)) return redis.call('incr', KEYS[1])";
+    assert.equal(await send(client, 'EVAL', cleanUp, ...keys), JSON.stringify({ kind: 'integer', value: 1 }));
+  }
 
   for (const node of [1, 2]) disked.empty(node);
   await within('writes resume automatically', async () =>

@@ -115,6 +115,22 @@ test('noeviction rejects commands that need space, until keys are deleted', () =
     assert.deepEqual(await cache.set('{b}', [0]), ['OK']);
   }));
 
+for (const other of ['{a}', '{b}'])
+  test(`scripts clean up a full table, but add nothing to it (keys {a} and ${other})`, () =>
+    withCache({ slots: 2 }, async (cache) => {
+      await cache.set(other, range(30));
+      await cache.limit(5000, 'noeviction');
+      const run = (script: string) => cache.run('EVAL', script, '2', '{a}new', `${other}0`);
+      const [add, remove] = ["redis.call('incr', KEYS[1])", "redis.call('del', KEYS[2])"];
+      assert.match(String(await run(`${add} return ${remove}`)), /^OOM command not allowed/);
+      assert.equal(await run(`#!lua\nreturn ${remove}`), OOM);
+      assert.equal(await run(`redis.pcall('incr', KEYS[1]) return ${remove}`), 1);
+      assert.equal(await run(`${remove} return ${add}`), 1);
+      const digest = await cache.run('SCRIPT', 'LOAD', `#!lua flags=allow-oom\nreturn ${add}`);
+      assert.equal(await cache.run('EVALSHA', String(digest), '2', '{a}new', `${other}0`), 2);
+      await cache.assertEqualReplicas();
+    }));
+
 test('CONFIG SET rejects an invalid limit or policy, and changes nothing', () =>
   withCache({ slots: 1 }, async (cache) => {
     for (const settings of [

@@ -6,6 +6,9 @@
 import { CommandError } from './command-spec.js';
 
 export const SYNTAX_ERROR = 'ERR syntax error';
+export const OVER_SIZE_LIMIT = "OOM command not allowed when used memory > 'maxmemory'.";
+export const LOW_DISK_SPACE =
+  'MISCONF the disk is nearly full; commands that may need more space are rejected';
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';
 export const NOT_A_FLOAT = 'ERR value is not a valid float';
 export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value';

@@ -18,11 +18,16 @@
  * all full could not elect a leader to serve reads. A member whose disk is completely full handles only
  * messages that need no disk write, which keeps the number of waiting messages bounded.
  */
+
+import { CALL_FLAGS_LEVEL } from '../../cluster/features.js';
+import { desiredNodeIds } from '../../cluster/group-members.js';
+import type { GroupInfo } from '../../cluster/topology.js';
 import { mayNeedSpace } from '../../commands/core/state-machine.js';
 import type { Entry, Message } from '../../raft/message.js';
 import { quorumValue } from '../../raft/quorum.js';
 import type { RaftStatus } from '../../raft/ready.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
+import { checksOwnSpace } from '../../slot/model/call-flags.js';
 import { ENTRY_HEADER_BYTES_MAX } from '../../slot/model/log-entry.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
@@ -63,22 +68,36 @@ export class DiskPressure {
     return nodeId === this.nodeId ? this.localSpace : (this.peers.get(nodeId) ?? DISK_OK);
   }
 
+  get areAllOk(): boolean {
+    return this.localSpace === DISK_OK && this.peers.size === 0;
+  }
+
+  /** Returns whether a group, which need not be on this node, lacks a majority with enough space. */
+  isLow(group: GroupInfo): boolean {
+    const nodeIds = desiredNodeIds(group);
+    return 2 * nodeIds.filter((nodeId) => this.spaceOf(nodeId) >= DISK_LOW).length >= nodeIds.length;
+  }
+
   /**
    * Returns whether this leader must reject the write. This runs for every write, so `leader.status` is read
    * only while some disk is low.
    */
-  rejects(leader: { readonly status: Pick<RaftStatus, 'configuration'> }, body: RequestBody): boolean {
-    if (this.localSpace === DISK_OK && this.peers.size === 0) return false;
+  rejects(
+    leader: { readonly status: Pick<RaftStatus, 'configuration'> },
+    body: RequestBody,
+    cluster: { featureLevel(): number },
+  ): boolean {
+    if (this.areAllOk) return false;
     if (this.localSpace >= DISK_CRITICAL) return true;
     const space = -quorumValue(leader.status.configuration, (member) => -this.spaceOf(nodeIdOf(member)));
     if (space < DISK_LOW) return false;
     if (space >= DISK_CRITICAL) return true;
-    // A `'step'` body is an internal command, such as a phase of a cross-slot transaction. Reject only the
-    // `lock` command that begins such a transaction. Its later commands must succeed so that the transaction
-    // can finish. A restore may not add keys either.
-    if (body.kind !== 'step') return body.commands.some(mayNeedSpace);
+    if (body.kind !== 'step') return !checksOwnSpace(body) && body.commands.some(mayNeedSpace);
     const { command } = body;
-    return command.kind === 'lock' || (command.kind === 'load' && command.step === 'put');
+    // A cross-slot transaction is checked by its coordinator (`node/txn/space-check.ts`), unless that may run an older
+    // version. Once it holds its locks, it must be able to finish.
+    if (command.kind === 'lock') return cluster.featureLevel() < CALL_FLAGS_LEVEL;
+    return command.kind === 'load' && command.step === 'put';
   }
 
   /**

@@ -8,6 +8,7 @@
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/core/command-spec.js';
 import { keyInOtherDatabase } from '../../commands/keys/databases.js';
+import type { Flagged } from '../../slot/model/call-flags.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import type { KeyLockSet, LockMode } from '../../slot/model/lock-table.js';
 import type { WatchedKeys } from '../../slot/model/request-body.js';
@@ -22,7 +23,7 @@ export interface Watched extends WatchedKeys {
 }
 
 /** One command of a cross-slot transaction, with the table that it runs in. */
-export interface TableCommand {
+export interface TableCommand extends Flagged {
   readonly tableId: number;
   readonly argv: Args;
   /** The user whose permissions a script runs with, if that user is restricted. */

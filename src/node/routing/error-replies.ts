@@ -6,6 +6,7 @@
  * whether to retry.
  */
 
+import { LOW_DISK_SPACE, OVER_SIZE_LIMIT } from '../../commands/core/errors.js';
 import { error, type Reply } from '../../resp/reply.js';
 import { UNCERTAIN } from '../stats/uncertain-replies.js';
 import type { RouteOutcome } from './route.js';
@@ -45,11 +46,11 @@ const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'rejected' })['reason'
   ),
   readDeclined: error('TRYAGAIN an earlier read in the pipeline was delayed; the command was not executed'),
   watchConflict: error('TRYAGAIN a watched key was modified'),
-  tableFull: error("OOM command not allowed when used memory > 'maxmemory'."),
+  tableFull: error(OVER_SIZE_LIMIT),
   corrupt: error(
     'ERR the stored value is corrupt and has no other replica; restore a backup or run talus salvage',
   ),
-  diskFull: error('MISCONF the disk is nearly full; commands that may need more space are rejected'),
+  diskFull: error(LOW_DISK_SPACE),
 };
 
 /** Converts the outcome of a single command into the reply for the client. */

@@ -17,11 +17,10 @@
 
 import type { CommandBatch, RequestBody, WatchedKeys } from '../../slot/model/request-body.js';
 import {
-  addUserPrefix,
   bodyFromCommands,
   bodyToCommands,
-  parseUserPrefix,
-  stripUserPrefix,
+  decodeCall,
+  encodeCall,
 } from '../../slot/model/request-body-codec.js';
 import type { Argv } from '../../slot/model/state-machine.js';
 import { FormatError } from '../../util/bytes.js';
@@ -62,8 +61,8 @@ export function decodePayload(kind: CommandBatch['kind'], encoded: readonly Argv
 
 function encodeDistTxn({ watched, commands }: DistTxn): readonly Argv[] {
   const watches = watched.map(({ groupId, token, keys }) => [WATCHED, toArg(groupId), toArg(token), ...keys]);
-  const tableCommands = commands.flatMap(({ tableId, argv, user }, at) => {
-    const encoded = addUserPrefix(argv, user);
+  const tableCommands = commands.flatMap(({ tableId, ...call }, at) => {
+    const encoded = encodeCall(call);
     return tableId === commands[at - 1]?.tableId ? [encoded] : [[TABLE, toArg(tableId)], encoded];
   });
   return [[DIST_TXN], ...watches, ...tableCommands];
@@ -77,7 +76,7 @@ function decodeDistTxn(encoded: readonly Argv[]): DistTxn {
     const [name, first, ...rest] = argv;
     if (name?.equals(WATCHED)) watched.push({ groupId: parseNumber(first), ...decodeWatchedKeys(rest) });
     else if (name?.equals(TABLE)) tableId = parseNumber(first);
-    else commands.push({ tableId, argv: stripUserPrefix(argv), user: parseUserPrefix(argv) });
+    else commands.push({ tableId, ...decodeCall(argv) });
   }
   return { kind: 'distTxn', watched, commands };
 }

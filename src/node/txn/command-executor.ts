@@ -110,7 +110,7 @@ export class CommandExecutor {
 
   /** Executes a command. Returns its result and a function that rolls it back. */
   private attempt(
-    { tableId, argv, user }: TableCommand,
+    { tableId, argv, user, flags }: TableCommand,
     at: number,
   ): {
     readonly result: TableFault | ReturnType<StateMachine<Reply>['apply']>;
@@ -119,7 +119,7 @@ export class CommandExecutor {
     const { stateMachine, nowMs, seed, featureLevel } = this.deps;
     const txn: TableTxn = this.txns.forTable(tableId);
     const rollback = this.txns.savepoint();
-    const context = { nowMs, index: 0, featureLevel, random: seededRandom(seed, at), user };
+    const context = { nowMs, index: 0, featureLevel, random: seededRandom(seed, at), user, flags };
     try {
       return { result: txn.withTableFaults(() => stateMachine.apply(txn, argv, context)), rollback };
     } catch (error) {

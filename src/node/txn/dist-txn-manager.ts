@@ -42,6 +42,7 @@ import { publishNotices, TxnCoordinator, type TxnCoordinatorDeps, toRejection } 
 import { DistTxnQueue, type QueuedDistTxn } from './dist-txn-queue.js';
 import { OptimisticRead } from './optimistic-read.js';
 import { OrphanLocks, SWEEP_INTERVAL_MS } from './orphan-locks.js';
+import { checkSpace } from './space-check.js';
 import { formatTxnId, isGroupOfTxnGone, spansTables } from './txn-id.js';
 
 interface DistTxnNode {
@@ -64,7 +65,7 @@ export interface DistTxnManagerDeps {
 
 /** A transaction as it was received from a client's node. */
 interface PendingDistTxn extends QueuedDistTxn {
-  readonly distTxn: DistTxn;
+  distTxn: DistTxn;
   /** The topology that was used to assign the keys in `locks` to groups. */
   readonly topology: TopologyView;
   readonly deadlineMs: number;
@@ -239,15 +240,10 @@ export class DistTxnManager implements DistTxnDriver {
   }
 
   private enqueue(coordinator: CoordinatorState, pending: PendingDistTxn): void {
-    const { node, stateMachine } = this.deps;
-    const exceedsLimit = ({ tableId, argv }: DistTxn['commands'][number]): boolean => {
-      const destination = keyInOtherDatabase(argv)?.tableId;
-      if (destination !== undefined) return node.sizeLimits.isFull(destination);
-      return node.sizeLimits.isFull(tableId) && stateMachine.mayNeedSpace?.(argv) === true;
-    };
-    if (pending.distTxn.commands.some(exceedsLimit))
-      pending.complete({ kind: 'rejected', reason: 'tableFull' });
-    else coordinator.queue.add(pending);
+    const checked = checkSpace(pending, this.deps.node.sizeLimits, this.deps.replicas.diskPressure);
+    if (typeof checked === 'string') return pending.complete({ kind: 'rejected', reason: checked });
+    pending.distTxn = checked;
+    coordinator.queue.add(pending);
   }
 
   private computeLocks(topology: TopologyView, distTxn: DistTxn): LocksByGroup {

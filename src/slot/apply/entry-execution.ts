@@ -463,8 +463,14 @@ export class EntryExecution<R> {
     return this.txn;
   }
 
-  private context({ users }: CommandBatch, position: number): WriteContext {
-    return new CommandContext(this.entry, this.index, this.commandsBefore + position, users?.[position]);
+  private context({ users, flags }: CommandBatch, position: number): WriteContext {
+    return new CommandContext(
+      this.entry,
+      this.index,
+      this.commandsBefore + position,
+      users?.[position],
+      flags,
+    );
   }
 }
 
@@ -515,6 +521,7 @@ class CommandContext implements WriteContext {
     readonly index: number,
     private readonly position: number,
     readonly user: ScriptUser | undefined,
+    readonly flags: number | undefined,
   ) {}
 
   get nowMs(): number {

@@ -8,11 +8,14 @@
  *   marker  name  permissions  eval ...
  *
  * The marker is the single byte 1, which no command name starts with. The permissions are in ACL syntax,
- * without passwords.
+ * without passwords. If the command has flags (`slot/model/call-flags.ts`), an argument of two bytes comes before
+ * all others: 2 and the flags.
  *
  * Earlier releases use the same encoding, so it must not change.
  */
+
 import { FormatError } from '../../util/bytes.js';
+import type { Flagged } from './call-flags.js';
 import { decodeInternalCommand, encodeInternalCommand, isInternalCommand } from './internal-command-codec.js';
 import type { CommandBatch, RequestBody } from './request-body.js';
 import type { Argv } from './state-machine.js';
@@ -20,6 +23,12 @@ import type { ScriptUser } from './txn.js';
 
 const USER_MARKER = Buffer.from([1]);
 const USER_PREFIX_ARGS = 3;
+const FLAGS_MARKER = 2;
+
+interface Call extends Flagged {
+  readonly argv: Argv;
+  readonly user?: ScriptUser | undefined;
+}
 
 /**
  * Encodes a request body. A body of kind `'step'` holds one internal command, which the cluster itself sends
@@ -27,8 +36,9 @@ const USER_PREFIX_ARGS = 3;
  */
 export function bodyToCommands(body: RequestBody): readonly Argv[] {
   if (body.kind === 'step') return [encodeInternalCommand(body.command)];
-  const { commands, users } = body;
-  return users === undefined ? commands : commands.map((argv, at) => addUserPrefix(argv, users[at]));
+  const { commands, users, flags } = body;
+  if (users === undefined && flags === undefined) return commands;
+  return commands.map((argv, at) => encodeCall({ argv, user: users?.[at], flags }));
 }
 
 /**
@@ -41,22 +51,36 @@ export function bodyFromCommands(kind: CommandBatch['kind'], encoded: readonly A
       throw new FormatError('an internal command must be the only command in its request');
     return { kind: 'step', command: decodeInternalCommand(encoded[0]!) };
   }
-  if (!encoded.some(hasUserPrefix)) return { kind, commands: encoded };
-  return { kind, commands: encoded.map(stripUserPrefix), users: encoded.map(parseUserPrefix) };
+  if (!encoded.some(hasPrefix)) return { kind, commands: encoded };
+  const calls = encoded.map(decodeCall);
+  const { flags } = calls[0]!;
+  return {
+    kind,
+    commands: calls.map(({ argv }) => argv),
+    ...(calls.some(({ user }) => user !== undefined) && { users: calls.map(({ user }) => user) }),
+    ...(flags !== undefined && { flags }),
+  };
 }
 
-export function addUserPrefix(argv: Argv, user: ScriptUser | undefined): Argv {
+export function encodeCall({ argv, user, flags }: Call): Argv {
+  if (flags !== undefined) return [Buffer.of(FLAGS_MARKER, flags), ...encodeCall({ argv, user })];
   if (user === undefined) return argv;
   return [USER_MARKER, Buffer.from(user.name), Buffer.from(user.permissions, 'latin1'), ...argv];
 }
 
-export function stripUserPrefix(argv: Argv): Argv {
-  return hasUserPrefix(argv) ? argv.slice(USER_PREFIX_ARGS) : argv;
+export function decodeCall(argv: Argv): Call {
+  if (hasFlagsPrefix(argv)) return { ...decodeCall(argv.slice(1)), flags: argv[0]![1] };
+  if (!hasUserPrefix(argv)) return { argv, user: undefined };
+  const user = { name: argv[1]!.toString(), permissions: argv[2]!.toString('latin1') };
+  return { argv: argv.slice(USER_PREFIX_ARGS), user };
 }
 
-export function parseUserPrefix(argv: Argv): ScriptUser | undefined {
-  if (!hasUserPrefix(argv)) return undefined;
-  return { name: argv[1]!.toString(), permissions: argv[2]!.toString('latin1') };
+function hasPrefix(argv: Argv): boolean {
+  return hasUserPrefix(argv) || hasFlagsPrefix(argv);
+}
+
+function hasFlagsPrefix(argv: Argv): boolean {
+  return argv.length > 1 && argv[0]!.length === 2 && argv[0]![0] === FLAGS_MARKER;
 }
 
 function hasUserPrefix(argv: Argv): boolean {

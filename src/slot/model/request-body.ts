@@ -3,13 +3,14 @@
  * cross-slot transaction, a split or a merge). One Raft log entry holds the bodies of many requests.
  */
 
+import type { Flagged } from './call-flags.js';
 import { type InternalCommand, keysOfInternalCommand } from './internal-commands.js';
 import type { Argv, StateMachine } from './state-machine.js';
 import type { ScriptUser, UndeclaredKeys } from './txn.js';
 
 export type RequestBody = CommandBatch | InternalBatch;
 
-export interface CommandBatch {
+export interface CommandBatch extends Flagged {
   /**
    * The commands of an `atomic` batch take effect together. Those of a `pipelined` batch are
    * independent and take effect one by one.

@@ -20,6 +20,7 @@
 
 import type { Random } from '../../runtime/random.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
+import type { Flagged } from './call-flags.js';
 import type { Body, CollectionKind, Generation, LongString, RowsKind } from './value-body.js';
 import type {
   EditableFields,
@@ -334,7 +335,7 @@ export interface ScriptUser {
 }
 
 /** A handler's only source of time and randomness. */
-export interface ReadContext {
+export interface ReadContext extends Flagged {
   /** Slot time in whole milliseconds since the Unix epoch. It is constant for the whole entry or read. */
   readonly nowMs: number;
   /**

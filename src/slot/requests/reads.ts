@@ -72,7 +72,7 @@ export class Reads<R> {
    * Like `tryNow`, for a single write command that may turn out to change nothing. Throws `WriteAttempted` if
    * the command tries to write.
    */
-  tryAsRead({ commands, users }: CommandBatch): readonly R[] | undefined {
+  tryAsRead({ commands, users, flags }: CommandBatch): readonly R[] | undefined {
     const nowMs = this.slot.clock.nowMs();
     try {
       const txn = new ReadOnlyTxn(this.slot.state, nowMs, NO_PROGRESS, this.slot.clock.lastStampMs);
@@ -89,6 +89,7 @@ export class Reads<R> {
         index: 0,
         featureLevel: this.slot.peers.featureLevel(),
         user: users?.[0],
+        flags,
       };
       const { reply } = this.slot.stateMachine.apply(txn, commands[0]!, context);
       return this.confirmLease(nowMs) ? [reply] : undefined;
@@ -234,6 +235,7 @@ export class Reads<R> {
           at,
           body.users?.[at],
           body.kind === 'pipelined',
+          body.flags,
         );
         replies.push(this.slot.stateMachine.read(view, argv, context));
       }
@@ -344,6 +346,7 @@ class CommandReadContext implements ReadContext {
     private readonly position: number,
     readonly user: ScriptUser | undefined,
     readonly isStandalone = false,
+    readonly flags?: number,
   ) {}
 
   get random(): Random {
