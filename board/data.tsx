@@ -3,6 +3,7 @@
  * sent with each request to the placement manager (PM), which passes it on to a node. Keys and values are always
  * rendered as plain text.
  */
+
 import { useState } from 'preact/hooks';
 import type {
   DataAccess,
@@ -12,26 +13,15 @@ import type {
   SearchPage,
   ValuePage,
 } from '../src/pm/dashboard/wire.js';
+import { DATA_TYPES } from '../src/util/data-types.js';
 import { post } from './client.js';
 import { Indexes } from './indexes.js';
 import { Panel, Select } from './parts.js';
 import { escapeForDisplay, formatBytes, formatInteger, plural, toByteString } from './words.js';
 
-/** Probabilistic types. Their values are shown as statistics, and their sizes in bytes. */
-const SKETCHES = [
-  ['MBbloom--', 'Bloom filter'],
-  ['MBbloomCF', 'cuckoo filter'],
-  ['CMSk-TYPE', 'count-min sketch'],
-  ['TopK-TYPE', 'top-k list'],
-  ['TDIS-TYPE', 't-digest'],
-] as const;
-
 const TYPES = [
-  ...['', 'string', 'hash', 'list', 'set', 'zset', 'stream'].map(
-    (type) => [type, type || 'any type'] as const,
-  ),
-  ['ReJSON-RL', 'JSON document'] as const,
-  ...SKETCHES,
+  ['', 'any type'] as const,
+  ...[...DATA_TYPES].map(([name, { label }]) => [name, label ?? name] as const),
 ];
 
 /** A page of a scan, or of a search. */
@@ -231,7 +221,7 @@ function Value({ access, name }: { readonly access: DataAccess; readonly name: s
 
 function sizeText({ type, size, ttlMs }: ValuePage): string {
   const expires = ttlMs < 0 ? '' : `, expires in ${formatInteger(ttlMs / 1000)} s`;
-  const isInBytes = type === 'string' || SKETCHES.some(([name]) => name === type);
+  const isInBytes = type === 'string' || DATA_TYPES.get(type)?.infoCommand !== undefined;
   return `${type}, ${isInBytes ? formatBytes(size) : plural(size, 'element')}${expires}`;
 }
 

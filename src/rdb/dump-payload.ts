@@ -2,7 +2,7 @@
  * The payload format of DUMP and RESTORE: an RDB-encoded value, a u16le RDB version, and the u64le CRC-64 of
  * both.
  */
-import { isModuleKind } from '../util/module-kinds.js';
+import { isModuleKind } from '../util/data-types.js';
 import { Crc64 } from './crc64.js';
 import { Input } from './input.js';
 import { MODULE_TYPE, readModuleId } from './module-value.js';

@@ -11,7 +11,7 @@
  * that it has not read yet, including one incomplete string.
  */
 
-import { isModuleKind } from '../util/module-kinds.js';
+import { isModuleKind } from '../util/data-types.js';
 import { Crc64 } from './crc64.js';
 import { Input, MalformedValue, ShortInput } from './input.js';
 import { MODULE_TYPE, modulePartReader, readModuleId, skipElement } from './module-value.js';

@@ -9,7 +9,7 @@
  * - Cuckoo header: u64 elements, u64 buckets, u64 deleted, u64 sub-filters, u16 bucket size, u16 maximum
  *   iterations, u16 expansion.
  */
-import type { ModuleKind } from '../util/module-kinds.js';
+import type { ModuleKind } from '../util/data-types.js';
 import { ElementReader } from './module-element-reader.js';
 import type { ModuleElement, ValuePart } from './value.js';
 

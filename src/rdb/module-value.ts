@@ -9,7 +9,7 @@
  *   f32, 4 for an f64, or 5 for a string.
  */
 import type { ByteWriter } from '../util/bytes.js';
-import { isModuleKind, type ModuleKind } from '../util/module-kinds.js';
+import { isModuleKind, type ModuleKind } from '../util/data-types.js';
 import { type Input, MalformedValue, ShortInput } from './input.js';
 import { readLength, readLong, readString, writeLength, writeLong, writeString } from './strings.js';
 import type { ModuleElement, ValuePart } from './value.js';

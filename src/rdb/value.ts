@@ -3,7 +3,7 @@
  * and readers return a value as a sequence of parts.
  */
 
-import type { ModuleKind } from '../util/module-kinds.js';
+import type { ModuleKind } from '../util/data-types.js';
 
 /**
  * The latest key expiry, in the year 144,683. Later times are clamped to it, because Talus cannot store them

@@ -16,7 +16,7 @@ import {
 } from '../../src/import-export/client/reply-accessors.js';
 import { listKeys, readValue } from '../../src/pm/dashboard/key-browser.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { MODULE_KINDS, type ModuleKind } from '../../src/util/module-kinds.js';
+import { MODULE_KINDS, type ModuleKind } from '../../src/util/data-types.js';
 import { runTalus } from '../../testkit/admin.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { RawSocket } from '../../testkit/raw-socket.js';

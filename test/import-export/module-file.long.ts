@@ -14,7 +14,7 @@ import { sendWithRetries } from '../../src/import-export/client/command-runner.j
 import { replyNumber, replyText } from '../../src/import-export/client/reply-accessors.js';
 import { Crc64 } from '../../src/rdb/crc64.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { MODULE_KINDS, type ModuleKind } from '../../src/util/module-kinds.js';
+import { MODULE_KINDS, type ModuleKind } from '../../src/util/data-types.js';
 import { runTalus } from '../../testkit/admin.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { realEnv } from '../../testkit/real-env.js';

@@ -13,7 +13,7 @@ import {
 import { expiryOf } from '../../src/slot/state/pool/cached-record.js';
 import { decodeRecord, decodeRecordHead, encodeRecord } from '../../src/slot/state/record-codec.js';
 import { ROW_LAYOUT } from '../../src/slot/state/row-layout.js';
-import { MODULE_KINDS } from '../../src/util/module-kinds.js';
+import { MODULE_KINDS } from '../../src/util/data-types.js';
 
 const TIMES = [undefined, 1, 1_700_000_000_000, Number.MAX_SAFE_INTEGER];
 const KEY = Buffer.from('key');

@@ -31,7 +31,7 @@ import { copyKey } from '../../src/slot/state/values/copy-key.js';
 import { editSparseBytes, readSparseBytes } from '../../src/slot/state/values/sparse-bytes.js';
 import { editStream, readStream } from '../../src/slot/state/values/stream-handles.js';
 import { editText, readText } from '../../src/slot/state/values/string-handles.js';
-import type { ModuleKind } from '../../src/util/module-kinds.js';
+import type { ModuleKind } from '../../src/util/data-types.js';
 
 export abstract class WithHandles {
   readonly recordsSizes = true;

@@ -7,6 +7,7 @@
  * them.
  */
 
+import { MODULE_TYPES } from '../../util/data-types.js';
 import type { CommandRegistry } from '../core/command-registry.js';
 import { CommandError } from '../core/command-spec.js';
 import { isKnownToRedis, REDIS_CATEGORIES, takesFirstArgument } from './redis-names.js';
@@ -135,7 +136,7 @@ function normalizeCommandRule(rule: string, registry: CommandRegistry): string {
 export const CATEGORIES: readonly string[] = [
   ...['keyspace', 'read', 'write', 'set', 'sortedset', 'list', 'hash', 'string', 'bitmap', 'hyperloglog'],
   ...['geo', 'stream', 'pubsub', 'admin', 'fast', 'slow', 'blocking', 'dangerous', 'connection'],
-  ...['transaction', 'scripting', 'bloom', 'cuckoo', 'cms', 'topk', 'tdigest', 'json', 'search'],
+  ...['transaction', 'scripting', ...Object.values(MODULE_TYPES).map(({ group }) => group), 'search'],
 ];
 
 /**

@@ -12,8 +12,10 @@
  *
  * A *table* is a separate keyspace with its own slots, like a Redis database.
  */
+
 import type { ErrorKind, Reply } from '../../resp/reply.js';
 import type { ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
+import type { ModuleGroup } from '../../util/data-types.js';
 import type { ScriptEngine } from '../scripts/script-engine.js';
 import type { BlockingSpec } from './blocking-spec.js';
 import type { Args, KeySpecs } from './key-specs.js';
@@ -122,7 +124,6 @@ export interface CommandBase {
     | 'sorted-set'
     | 'list'
     | 'stream'
-    | 'json'
     | 'search'
     | 'generic'
     | 'connection'
@@ -132,11 +133,7 @@ export interface CommandBase {
     | 'transactions'
     | 'scripting'
     | 'pubsub'
-    | 'bloom'
-    | 'cuckoo'
-    | 'cms'
-    | 'topk'
-    | 'tdigest';
+    | ModuleGroup;
   readonly complexity: string;
   /** The number of arguments including the command name, as in Redis. A negative value is a minimum. */
   readonly arity: number;

@@ -19,7 +19,6 @@ import { geoCommands } from '../geo/geo.js';
 import { geoSearchCommands } from '../geo/search.js';
 import { hashExpiryCommands } from '../hashes/field-expiry.js';
 import { hashCommands } from '../hashes/hash.js';
-import { jsonCommands } from '../json/json.js';
 import { databaseCommands } from '../keys/databases.js';
 import { dumpCommands } from '../keys/dump.js';
 import { expiryCommands } from '../keys/expiry.js';
@@ -29,11 +28,6 @@ import { scanCommands } from '../keys/scan.js';
 import { rangeCommands } from '../keys/talus-range.js';
 import { listCommands } from '../lists/list.js';
 import { listMoveAndPositionCommands } from '../lists/move-and-position.js';
-import { bloomCommands } from '../probabilistic/bloom-commands.js';
-import { countMinCommands } from '../probabilistic/count-min-commands.js';
-import { cuckooCommands } from '../probabilistic/cuckoo-commands.js';
-import { tdigestCommands } from '../probabilistic/tdigest-commands.js';
-import { topKCommands } from '../probabilistic/topk-commands.js';
 import { pubsubCommands } from '../pubsub/pubsub.js';
 import { functionCommands } from '../scripts/function.js';
 import { scriptCommands } from '../scripts/script.js';
@@ -93,6 +87,7 @@ import {
   type WriteCommand,
 } from './command-spec.js';
 import { quoteArg, wrongArity } from './errors.js';
+import { moduleTypes } from './module-types.js';
 
 /** All commands, sorted by name. Subcommands are nested in their containers. */
 export const commandTable: readonly CommandSpec[] = [
@@ -132,12 +127,7 @@ export const commandTable: readonly CommandSpec[] = [
   ...streamNackCommands,
   ...streamIdempotenceCommands,
   ...streamInfoCommands,
-  ...bloomCommands,
-  ...cuckooCommands,
-  ...countMinCommands,
-  ...topKCommands,
-  ...tdigestCommands,
-  ...jsonCommands,
+  ...Object.values(moduleTypes).flatMap(({ commands }) => commands),
   ...searchCommands,
   ...genericCommands,
   ...expiryCommands,

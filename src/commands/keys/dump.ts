@@ -15,7 +15,7 @@ import { bulk, NULL, OK } from '../../resp/reply.js';
 import { decodeSortableScore, encodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { EditableFields, Fields, KeyRecord, Pair, Txn, View } from '../../slot/model/txn.js';
 import { hasExpired, putUnlessExpired, withExpiry } from '../../slot/state/keyspace.js';
-import type { ModuleKind } from '../../util/module-kinds.js';
+import { MODULE_TYPES, type ModuleKind } from '../../util/data-types.js';
 import { mapIterable } from '../collections/collection.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -159,6 +159,7 @@ const restore = {
     const payload = decodeDumpPayload(args[3]!);
     if (payload === undefined) throw new CommandError('ERR DUMP payload version or checksum are wrong');
     const parts = decodeParts(payload, featureLevel < NEW_DUMP_FORMATS_LEVEL);
+    if (parts[0]!.kind === 'module' && featureLevel < MODULE_TYPES[parts[0]!.module].level) throw badFormat();
     txn.delete(key);
     storeValue(txn, key, parts, nowMs, featureLevel);
     const record = expireAtMs === undefined ? undefined : txn.get(key);

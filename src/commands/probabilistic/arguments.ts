@@ -4,7 +4,7 @@
  */
 import { PROBABILISTIC_TYPES_LEVEL } from '../../cluster/features.js';
 import type { View } from '../../slot/model/txn.js';
-import type { ModuleKind } from '../../util/module-kinds.js';
+import type { ModuleKind } from '../../util/data-types.js';
 import { isKeyword, parseInteger } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
 import { type Args, CommandError, type SlotCommand } from '../core/command-spec.js';

@@ -8,6 +8,7 @@
 
 import { decodeDumpPayload, isUnsupportedPayload } from '../../rdb/dump-payload.js';
 import { KEY_EXPIRY_MS_MAX } from '../../rdb/value.js';
+import { DATA_TYPES } from '../../util/data-types.js';
 import {
   type CollectionPart,
   countElements,
@@ -49,19 +50,16 @@ const NO_KEY = -2;
 
 const READERS: ReadonlyMap<string, TypeReader> = new Map<string, TypeReader>([
   ['string', { read: readString }],
-  ['list', { read: (server, key) => readCollection(server, key, 'list'), lengthCommand: 'LLEN' }],
-  ['set', { read: (server, key) => readCollection(server, key, 'set'), lengthCommand: 'SCARD' }],
-  ['hash', { read: (server, key) => readCollection(server, key, 'hash'), lengthCommand: 'HLEN' }],
-  ['zset', { read: (server, key) => readCollection(server, key, 'zset'), lengthCommand: 'ZCARD' }],
-  ['stream', { read: readStream, lengthCommand: 'XLEN' }],
+  ['list', { read: (server, key) => readCollection(server, key, 'list') }],
+  ['set', { read: (server, key) => readCollection(server, key, 'set') }],
+  ['hash', { read: (server, key) => readCollection(server, key, 'hash') }],
+  ['zset', { read: (server, key) => readCollection(server, key, 'zset') }],
+  ['stream', { read: readStream }],
   ['bitmap', { read: readWholeString, importedAs: 'string', hasLargePieces: true }],
   ['sortedint', { read: readSortedInt, importedAs: 'zset', lengthCommand: 'SICARD' }],
   ['ReJSON-RL', { read: readJson, hasLargePieces: true }],
   ['MBbloom--', { read: (server, key) => readFilter(server, key, 'BF'), hasLargePieces: true }],
   ['MBbloomCF', { read: (server, key) => readFilter(server, key, 'CF'), hasLargePieces: true }],
-  ['CMSk-TYPE', { read: readDump, hasLargePieces: true }],
-  ['TopK-TYPE', { read: readDump, hasLargePieces: true }],
-  ['TDIS-TYPE', { read: readDump, hasLargePieces: true }],
 ]);
 
 /** The reasons for the types that are known to have no reader. */
@@ -73,11 +71,13 @@ const UNREADABLE_TYPES: ReadonlyMap<string, string> = new Map([
 ]);
 
 export function findReader(type: string): TypeReader | undefined {
-  return READERS.get(type);
+  const descriptor = DATA_TYPES.get(type);
+  const reader = READERS.get(type);
+  return descriptor ? { ...descriptor, ...(reader ?? { read: readDump, hasLargePieces: true }) } : reader;
 }
 
 export function requireReader(type: string): TypeReader {
-  const reader = READERS.get(type);
+  const reader = findReader(type);
   if (reader !== undefined) return reader;
   throw new KeyNotImportable(UNREADABLE_TYPES.get(type) ?? 'Talus does not support this type');
 }

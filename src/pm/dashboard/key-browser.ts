@@ -6,6 +6,7 @@
  * stored, so a user sees exactly what any client with that password could see. Keys, collection elements and
  * string contents are all read in pages of limited size.
  */
+import { DATA_TYPES } from '../../util/data-types.js';
 import { pushAll } from '../../util/lists.js';
 import { type DataNode, type PlainReply, RespClient, RespError } from './resp-client.js';
 import type { DataAccess, KeysPage, KeysRequest, ValuePage, ValueRequest } from './wire.js';
@@ -61,15 +62,19 @@ export function readValue(node: DataNode, request: ValueRequest): Promise<ValueP
   return withTableConnection(node, request, async (client) => {
     const type = String(await client.send('TYPE', key));
     const ttlMs = Number(await client.send('PTTL', key));
-    const read = READERS[type];
     if (type === 'none') throw new RespError('the key no longer exists');
-    if (read === undefined) return { type, ttlMs, size: 0, rows: [], cursor: '' };
-    return { type, ttlMs, ...(await read(client, key, request.cursor)) };
+    const { lengthCommand, infoCommand } = DATA_TYPES.get(type) ?? {};
+    let size = lengthCommand === undefined ? 0 : Number(await client.send(lengthCommand, key));
+    const read = READERS[type];
+    if (read !== undefined) return { type, ttlMs, ...(await read(client, key, request.cursor, size)) };
+    if (infoCommand === undefined) return { type, ttlMs, size, rows: [], cursor: '' };
+    size = Number(await client.send('MEMORY', 'USAGE', key));
+    return { type, ttlMs, size, rows: toPairs(await client.send(infoCommand, key)), cursor: '' };
   });
 }
 
 type ValueRows = Pick<ValuePage, 'size' | 'rows' | 'cursor'>;
-type Reader = (client: RespClient, key: Buffer, cursor: string) => Promise<ValueRows>;
+type Reader = (client: RespClient, key: Buffer, cursor: string, size: number) => Promise<ValueRows>;
 
 /**
  * The function that reads one page of a value, keyed by the reply to `TYPE`. A page consists of the rows of
@@ -82,16 +87,14 @@ const READERS: Readonly<Record<string, Reader>> = {
     const chunk = await client.send('GETRANGE', key, `${from}`, `${from + STRING_BYTES_PER_PAGE - 1}`);
     return { size, rows: [[toText(chunk)]], cursor: nextCursor(from + STRING_BYTES_PER_PAGE, size) };
   },
-  list: async (client, key, cursor) => {
+  list: async (client, key, cursor, size) => {
     const from = parseOffset(cursor);
-    const size = Number(await client.send('LLEN', key));
     const items = await client.send('LRANGE', key, `${from}`, `${from + ELEMENTS_PER_PAGE - 1}`);
     const rows = toArray(items).map((item, at) => [`${from + at}`, toText(item)]);
     return { size, rows, cursor: nextCursor(from + ELEMENTS_PER_PAGE, size) };
   },
-  zset: async (client, key, cursor) => {
+  zset: async (client, key, cursor, size) => {
     const from = parseOffset(cursor);
-    const size = Number(await client.send('ZCARD', key));
     const items = await client.send(
       'ZRANGE',
       key,
@@ -102,18 +105,15 @@ const READERS: Readonly<Record<string, Reader>> = {
     const rows = toPairs(items).map(([member, score]) => [score!, member!]);
     return { size, rows, cursor: nextCursor(from + ELEMENTS_PER_PAGE, size) };
   },
-  set: async (client, key, cursor) => {
-    const size = Number(await client.send('SCARD', key));
+  set: async (client, key, cursor, size) => {
     const [next, items] = await scan(client, 'SSCAN', key, cursor);
     return { size, rows: toArray(items).map((item) => [toText(item)]), cursor: next };
   },
-  hash: async (client, key, cursor) => {
-    const size = Number(await client.send('HLEN', key));
+  hash: async (client, key, cursor, size) => {
     const [next, items] = await scan(client, 'HSCAN', key, cursor);
     return { size, rows: toPairs(items), cursor: next };
   },
-  stream: async (client, key, cursor) => {
-    const size = Number(await client.send('XLEN', key));
+  stream: async (client, key, cursor, size) => {
     const after = cursor === '0' ? '-' : `(${cursor}`;
     const entries = toArray(
       await client.send('XRANGE', key, after, '+', 'COUNT', `${ELEMENTS_PER_PAGE}`),
@@ -122,11 +122,6 @@ const READERS: Readonly<Record<string, Reader>> = {
     return { size, rows, cursor: rows.length < ELEMENTS_PER_PAGE ? '' : rows.at(-1)![0]! };
   },
   'ReJSON-RL': readJsonDocument,
-  'MBbloom--': infoReader('BF.INFO'),
-  MBbloomCF: infoReader('CF.INFO'),
-  'CMSk-TYPE': infoReader('CMS.INFO'),
-  'TopK-TYPE': infoReader('TOPK.INFO'),
-  'TDIS-TYPE': infoReader('TDIGEST.INFO'),
 };
 
 /**
@@ -154,17 +149,6 @@ async function readJsonDocument(client: RespClient, key: Buffer, cursor: string)
     names.map(async (name) => [`${name}`, await readPath(toBytes(`[${JSON.stringify(name)}]`))]),
   );
   return { size, rows, cursor: nextCursor(from + ELEMENTS_PER_PAGE, size) };
-}
-
-/**
- * Returns a reader that shows the output of an `*.INFO` command. Probabilistic types have no elements that
- * could be listed.
- */
-function infoReader(command: string): Reader {
-  return async (client, key) => {
-    const size = Number(await client.send('MEMORY', 'USAGE', key));
-    return { size, rows: toPairs(await client.send(command, key)), cursor: '' };
-  };
 }
 
 /**

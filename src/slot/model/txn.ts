@@ -19,7 +19,7 @@
  */
 
 import type { Random } from '../../runtime/random.js';
-import type { ModuleKind } from '../../util/module-kinds.js';
+import type { ModuleKind } from '../../util/data-types.js';
 import type { Flagged } from './call-flags.js';
 import type { Body, CollectionKind, Generation, LongString, RowsKind } from './value-body.js';
 import type {

@@ -18,7 +18,7 @@
  * code.
  */
 
-import type { ModuleKind } from '../../util/module-kinds.js';
+import type { ModuleKind } from '../../util/data-types.js';
 import { PAGE_BYTES_TARGET, type TreeRoot } from '../tree/tree.js';
 import type { Position } from './position.js';
 

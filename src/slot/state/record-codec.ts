@@ -8,12 +8,12 @@
  *
  * The value is a string's bytes, or the encoded body of a collection or long string
  * (`slot/state/values/body-codec.ts`). For types with a header, the header's varint length and bytes come
- * first. Module types are numbered in the order of `MODULE_KINDS`.
+ * first. `util/data-types.ts` assigns the type codes.
  */
 
 import type { Configuration } from '../../raft/message.js';
 import { allocateShortLived, ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
-import { MODULE_KINDS } from '../../util/module-kinds.js';
+import { KINDS_BY_CODE } from '../../util/data-types.js';
 import { decodeList } from '../model/list-codec.js';
 import type { KeyRecord } from '../model/txn.js';
 import { isCollection, type LongString } from '../model/value-body.js';
@@ -32,18 +32,6 @@ import {
 } from './values/body-codec.js';
 
 const VERSION = 1;
-/** The index of each kind is its type code on disk. */
-const TYPES = [
-  undefined,
-  'string',
-  'hash',
-  'set',
-  'zset',
-  'list',
-  undefined,
-  'stream',
-  ...MODULE_KINDS,
-] as const;
 /** This type exists only on disk. Everywhere else a long string has the kind `string`. */
 const LONG_STRING = 6;
 
@@ -66,7 +54,7 @@ export function encodeRecord(record: CompactRecord): Buffer {
   const out = new ByteWriter(shortValue && shortValue.length + 12);
   out
     .u8(VERSION)
-    .u8(isLong ? LONG_STRING : TYPES.indexOf(record.kind))
+    .u8(isLong ? LONG_STRING : KINDS_BY_CODE.indexOf(record.kind))
     .u8(hasExpiry ? 1 : 0);
   if (record.expireAtMs !== undefined) out.u64(record.expireAtMs);
   if (shortValue !== undefined) out.raw(shortValue);
@@ -83,7 +71,7 @@ function encodeText(text: string, expireAtMs: number | undefined): Buffer {
   const headerBytes = expireAtMs === undefined ? 3 : 11;
   const out = allocateShortLived(headerBytes + text.length);
   out[0] = VERSION;
-  out[1] = TYPES.indexOf('string');
+  out[1] = KINDS_BY_CODE.indexOf('string');
   out[2] = expireAtMs === undefined ? 0 : 1;
   if (expireAtMs !== undefined) {
     out.writeUInt32BE(Math.floor(expireAtMs / 4294967296), 3);
@@ -120,9 +108,9 @@ function valueOffset(bytes: Buffer): number {
 /** Returns the length of the part of an encoded record that `decodeRecordHead` needs. */
 export function recordHeadBytes(bytes: Buffer): number {
   const headerBytes = valueOffset(bytes);
-  const hasFieldExpiry = TYPES[bytes[1]!] === 'hash' && isExpiringForm(bytes[headerBytes]);
+  const hasFieldExpiry = KINDS_BY_CODE[bytes[1]!] === 'hash' && isExpiringForm(bytes[headerBytes]);
   if (hasFieldExpiry) return headerBytes + FIELD_EXPIRY_BYTES_MAX;
-  return TYPES[bytes[1]!] === 'hash' ? headerBytes + 1 : headerBytes;
+  return KINDS_BY_CODE[bytes[1]!] === 'hash' ? headerBytes + 1 : headerBytes;
 }
 
 /**
@@ -130,12 +118,12 @@ export function recordHeadBytes(bytes: Buffer): number {
  * such a record requires nothing else, because it has no pages.
  */
 export function isStringHead(bytes: Buffer): boolean {
-  return TYPES[bytes[1]!] === 'string' && bytes.length === recordHeadBytes(bytes);
+  return KINDS_BY_CODE[bytes[1]!] === 'string' && bytes.length === recordHeadBytes(bytes);
 }
 
 /** Returns true if the head of an encoded record shows that the key has no pages. */
 export function headRulesOutPages(bytes: Buffer): boolean {
-  const type = TYPES[bytes[1]!];
+  const type = KINDS_BY_CODE[bytes[1]!];
   return type === 'string' || (type === 'hash' && isInlineForm(bytes[valueOffset(bytes)]));
 }
 
@@ -159,7 +147,7 @@ export function decodeKeyExpiry(bytes: Buffer): number | undefined {
 }
 
 function kindOfType(type: number): KeyRecord['kind'] {
-  const kind = type === LONG_STRING ? 'string' : TYPES[type];
+  const kind = type === LONG_STRING ? 'string' : KINDS_BY_CODE[type];
   if (kind === undefined) throw new FormatError(`unknown record type ${type}`);
   return kind;
 }

@@ -11,8 +11,9 @@
  * entry with a timestamp at or after the expiry is already applied. This guarantees that a key that was once
  * observed as expired stays expired on every replica.
  */
+
+import type { ModuleKind } from '../../util/data-types.js';
 import { minOf } from '../../util/lists.js';
-import type { ModuleKind } from '../../util/module-kinds.js';
 import { fromKeyName, toKeyName } from '../model/key-encoding.js';
 import { containsKey, isBefore } from '../model/position.js';
 import {

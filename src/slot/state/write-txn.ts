@@ -22,7 +22,7 @@ import {
   UNCHANGED_HASH_WRITES_LEVEL,
 } from '../../cluster/features.js';
 import { invariant } from '../../util/assert.js';
-import type { ModuleKind } from '../../util/module-kinds.js';
+import type { ModuleKind } from '../../util/data-types.js';
 import type { InternalChanges } from '../model/internal-records.js';
 import { fromKeyName } from '../model/key-encoding.js';
 import { positionOfKey } from '../model/position.js';

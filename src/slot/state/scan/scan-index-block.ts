@@ -16,7 +16,7 @@
  */
 import { invariant } from '../../../util/assert.js';
 import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
-import { MODULE_KINDS } from '../../../util/module-kinds.js';
+import { KINDS_BY_CODE } from '../../../util/data-types.js';
 import type { KeyFilter, KeyRecord, ScanPosition } from '../../model/txn.js';
 import {
   type CachedRecord,
@@ -47,15 +47,6 @@ export interface ScanPageBuilder {
   readonly filter: KeyFilter | undefined;
 }
 
-const KINDS: readonly KeyRecord['kind'][] = [
-  'string',
-  'hash',
-  'list',
-  'set',
-  'zset',
-  'stream',
-  ...MODULE_KINDS,
-];
 const EXPIRY_FLAG = 0x80;
 const LONG_LENGTH_MARKER = 0xff;
 const HASH_PREFIX_BYTES = 6;
@@ -202,7 +193,7 @@ export class ScanIndexBlock {
     const { bytes } = this;
     const key = Buffer.from(bytes.subarray(this.nameOffset(at), this.nextRowOffset(at)));
     const expireAtMs = bytes[at]! >= EXPIRY_FLAG ? bytes.readDoubleBE(this.sortKeyOffset(at) - 8) : undefined;
-    return { position: this.positionAt(at), key, kind: KINDS[bytes[at]! % EXPIRY_FLAG]!, expireAtMs };
+    return { position: this.positionAt(at), key, kind: KINDS_BY_CODE[bytes[at]! % EXPIRY_FLAG]!, expireAtMs };
   }
 
   private insert(at: number, sortKey: Buffer, kind: KeyRecord['kind'], expireAtMs: number | undefined): void {
@@ -211,7 +202,7 @@ export class ScanIndexBlock {
     this.openGap(at, 2 + (isLong ? 4 : 0) + (hasExpiry ? 8 : 0) + sortKey.length);
     const { bytes } = this;
     let to = at;
-    bytes[to++] = KINDS.indexOf(kind) + (hasExpiry ? EXPIRY_FLAG : 0);
+    bytes[to++] = KINDS_BY_CODE.indexOf(kind) + (hasExpiry ? EXPIRY_FLAG : 0);
     bytes[to++] = isLong ? LONG_LENGTH_MARKER : sortKey.length;
     if (isLong) to = bytes.writeUInt32BE(sortKey.length, to);
     if (hasExpiry) to = bytes.writeDoubleBE(expireAtMs, to);

@@ -11,7 +11,7 @@
  * `chunkBytes` is the page size.
  */
 import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
-import type { ModuleKind } from '../../../util/module-kinds.js';
+import type { ModuleKind } from '../../../util/data-types.js';
 import type { BytesRecord } from '../../model/txn.js';
 import type { Generation, LongString } from '../../model/value-body.js';
 import type { EditableSparseBytes, SparseBytes } from '../../model/value-handles.js';
