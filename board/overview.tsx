@@ -6,6 +6,7 @@ import type { Chart, NodeRow, Overview } from '../src/pm/dashboard/wire.js';
 import { BackupPanel } from './backups.js';
 import { LineChart, Sparkline } from './chart.js';
 import { Meter, Operation, Panel, Table } from './parts.js';
+import { ResourcePanels } from './resources.js';
 import { StoragePanel } from './storage.js';
 import {
   formatBytes,
@@ -65,6 +66,7 @@ export function OverviewPage({ overview, hour }: { readonly overview: Overview; 
         />
       </div>
       <StoragePanel nodes={nodes} />
+      <ResourcePanels nodes={nodes} />
       {overview.backup && <BackupPanel backup={overview.backup} />}
     </>
   );

@@ -103,6 +103,26 @@ export interface ProcessState {
   readonly waitsFor: string;
   /** Absent while the node is starting, and in reports from older versions. */
   readonly storage?: StorageActivity | null;
+  /** These two are empty in reports from older versions. `placement.proto` describes their fields. */
+  readonly jobs?: readonly JobActivity[];
+  readonly accounts?: readonly AccountActivity[];
+}
+
+export interface JobActivity {
+  readonly kind: string;
+  readonly count: number;
+  readonly subject: string;
+  readonly done: number;
+  readonly total: number;
+  readonly debt: number;
+}
+
+export interface AccountActivity {
+  readonly name: string;
+  readonly parent: string;
+  readonly usedBytes: number;
+  readonly limitBytes: number;
+  readonly rejections: number;
 }
 
 /** The state of a node's storage and its backpressure. */

@@ -108,7 +108,7 @@ export class Node implements SessionDeps {
   private readonly components: readonly Component[];
 
   private constructor(
-    private readonly runtime: NodeRuntime,
+    readonly runtime: NodeRuntime,
     readonly settings: NodeSettings,
     storage: OpenedStorage,
     readonly view: NodeServices,

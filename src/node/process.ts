@@ -240,7 +240,7 @@ class NodeProcess {
     );
     const disk = diskStats(config.dataDir, awakeMs);
     const node = (): Node => this.node;
-    this.activity = new ActivityReader({ view, stats, disk, monotonicMs: awakeMs, node, storage: node });
+    this.activity = new ActivityReader({ env, view, stats, disk, monotonicMs: awakeMs, node, storage: node });
     this.sessionDeps = new StartupSessionDeps(
       statsEnv,
       view,

@@ -1,10 +1,13 @@
 /**
  * Tests the data behind `talus top`: the current activity of nodes, slots, commands and keys, busiest first.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Registry } from 'prom-client';
 import { formatActivity } from '../../src/cli/diagnostics/top.js';
 import type { Activity } from '../../src/cluster/activity.js';
+import { addJobMetrics, summarizeJobs } from '../../src/node/stats/job-stats.js';
 import { buildActivity } from '../../src/pm/dashboard/current-activity.js';
 import { ActivityHistory } from '../../src/pm/dashboard/history.js';
 import { PmHarness } from '../pm/pm-harness.js';
@@ -60,4 +63,40 @@ test('the busiest nodes, slots, commands and keys come first, and stale reports 
   assert.equal(buildActivity(pm.manager, history, { monotonicMs: 2 * SECOND }, 1).slots.length, 1);
   const later = buildActivity(pm.manager, history, { monotonicMs: 60 * SECOND }, 0);
   assert.deepEqual([later.commandsPerSecond, later.nodes, later.slots], [0, [], []]);
+});
+
+test('jobs and accounts are shown, also next to a node that reports neither', async () => {
+  const harness = new PmHarness();
+  const pm = await harness.pm('pm-1:9300', 2);
+  const [older, newer] = [await harness.node(pm, 'older'), await harness.node(pm, 'newer', 7010)];
+  const { jobs } = harness.clock.env(1).env;
+  jobs.open({ kind: 'verify', subject: 'group 7' }).progress(1, 4);
+  jobs.open({ kind: 'snapshot' }).progress(30, 20);
+  jobs.open({ kind: 'snapshot' }).progress(0, 20);
+  jobs.open({ kind: 'snapshot' }).progress(999);
+  jobs.open({ kind: 'expiry', debt: () => Number.POSITIVE_INFINITY });
+  const accounts = [{ name: 'pool', parent: 'node', usedBytes: 2 ** 23, limitBytes: 2 ** 24, rejections: 3 }];
+  const history = new ActivityHistory();
+  const top = (): string =>
+    formatActivity(buildActivity(pm.manager, history, { monotonicMs: 2 * SECOND }, 0));
+  const report = activity(1, 20, 100);
+  history.add(older.nodeId, SECOND, report, []);
+  assert.doesNotMatch(top(), /JOB|ACCOUNT/);
+  const process = { ...report.process!, jobs: [...summarizeJobs(jobs).values()], accounts };
+  history.add(newer.nodeId, SECOND, { ...report, process }, []);
+  assert.match(
+    top(),
+    /DEBT\nexpiry +newer +- +2.00\nverify +newer +group 7 +25% +0.00\nsnapshot +newer +3 jobs +50%/,
+  );
+  assert.match(top(), /^pool +newer +8 +16 +3$/m);
+  const registry = new Registry();
+  addJobMetrics(registry, () => jobs);
+  const lines = (await registry.metrics()).split('\n');
+  for (const line of [
+    'talus_jobs{kind="snapshot"} 3',
+    'talus_jobs{kind="backup"} 0',
+    'talus_job_progress_ratio{kind="verify"} 0.25',
+    'talus_job_debt{kind="expiry"} 2',
+  ])
+    assert.ok(lines.includes(line), line);
 });

@@ -40,6 +40,8 @@ test('the first screen shows a healthy cluster and the current commands', { skip
   const client = await cluster.connect();
   const loadTimer = setInterval(() => void client.call('SET', 'greeting', 'hello'), 20);
   await page.getByRole('region', { name: 'Current activity' }).getByText('SET').waitFor();
+  for (const name of ['Background jobs', 'Memory by account'])
+    await page.getByRole('region', { name }).waitFor();
   clearInterval(loadTimer);
   client.close();
   await page.close();

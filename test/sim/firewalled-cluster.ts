@@ -158,8 +158,7 @@ export class FirewalledCluster {
       new LeaderSearch({ env: proc, leadership, catalog: manager.catalog, queryLeader });
     }
     for (const { node, nodeId } of machines) {
-      node!['runtime'].canConnect = async (host) =>
-        canConnect(this.blocks, 'manager', nodeId, nodeIdOf(host));
+      node!.runtime.canConnect = async (host) => canConnect(this.blocks, 'manager', nodeId, nodeIdOf(host));
       const transport = node!['peers']['transport']!;
       const send = transport.send.bind(transport);
       transport.send = (to, stream, message) => this.isLost(to, stream) || send(to, stream, message);

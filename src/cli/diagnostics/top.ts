@@ -46,9 +46,11 @@ async function printActivity(client: AdminClient, { json, once, rows }: TopOptio
   if (json)
     return void process.stdout.write(`${JSON.stringify(activityJson(await client.getActivity(rows)))}\n`);
   if (once || !process.stdout.isTTY)
-    return void process.stdout.write(`${formatActivity(await client.getActivity(rows))}\n`);
+    return void process.stdout.write(`${formatActivity(await client.getActivity(rows), rows)}\n`);
   for (const env = systemEnv(silentLog); ; await pause(env, REFRESH_INTERVAL_MS)) {
-    const text = await client.getActivity(rows).then(formatActivity, tolerateUnavailable);
+    const text = await client
+      .getActivity(rows)
+      .then((activity) => formatActivity(activity, rows), tolerateUnavailable);
     process.stdout.write(`${CLEAR_SCREEN}${text}\n`);
   }
 }
@@ -61,7 +63,7 @@ function activityJson({ keys, ...activity }: AdminActivity): object {
   };
 }
 
-export function formatActivity(activity: AdminActivity): string {
+export function formatActivity(activity: AdminActivity, rows = DEFAULT_ROWS): string {
   const { commandsPerSecond, failedPerSecond, p50Micros, p99Micros, clients } = activity;
   const failed = failedPerSecond > 0 ? ` (${formatRate(failedPerSecond)} failed/s)` : '';
   const header = `${formatRate(commandsPerSecond)} commands/s${failed}  p50 ${formatMillis(p50Micros)} ms  p99 ${formatMillis(p99Micros)} ms  ${plural(clients, 'client')}`;
@@ -101,7 +103,45 @@ export function formatActivity(activity: AdminActivity): string {
       percent(perMille),
     ]),
   );
-  return [header, nodes, slots, commands, ...(activity.keys.length > 0 ? [keys] : [])].join('\n\n');
+  return [
+    header,
+    nodes,
+    slots,
+    commands,
+    ...(activity.keys.length > 0 ? [keys] : []),
+    ...formatResources(activity, rows),
+  ].join('\n\n');
+}
+
+/** Returns the tables of the most urgent jobs and the largest memory accounts, unless they are empty. */
+function formatResources({ nodes }: AdminActivity, rows: number): string[] {
+  const jobs = nodes
+    .flatMap((node) => node.jobs.map((job) => ({ ...job, node: node.name })))
+    .sort((a, b) => b.debt - a.debt)
+    .map(({ kind, node, count, subject, done, total, debt }) => [
+      kind,
+      node,
+      count > 1 ? plural(count, 'job') : subject,
+      total > 0 ? `${Math.floor((100 * done) / total)}%` : '-',
+      debt.toFixed(2),
+    ]);
+  const accounts = nodes
+    .flatMap((node) => node.accounts.map((account) => ({ ...account, node: node.name })))
+    .filter(({ parent }) => parent !== '')
+    .sort((a, b) => b.usedBytes - a.usedBytes)
+    .map(({ name, node, usedBytes, limitBytes, rejections }) => [
+      name,
+      node,
+      Math.round(usedBytes / MIB),
+      Math.ceil(limitBytes / MIB) || '',
+      rejections,
+    ]);
+  const section = (header: string[], all: typeof accounts): string[] =>
+    all.length === 0 ? [] : [formatTable(header, all.slice(0, rows))];
+  return [
+    ...section(['JOB', 'NODE', 'SUBJECT', 'PROGRESS', 'DEBT'], jobs),
+    ...section(['MEMORY ACCOUNT', 'NODE', 'USED MiB', 'LIMIT MiB', 'REJECTED'], accounts),
+  ];
 }
 
 function formatRate(perSecond: number): string {

@@ -9,6 +9,7 @@
  * The size of a report is limited. It includes only the commands and slots that were used, at a few hundred
  * bytes per command, and only the newest slow commands.
  */
+
 import type {
   Activity,
   HotKeysState,
@@ -18,10 +19,12 @@ import type {
   SlowCommand,
 } from '../../cluster/activity.js';
 import type { HotKeysView, SlowCalls } from '../../commands/server/node-admin.js';
+import type { Env } from '../../runtime/env.js';
 import type { Node } from '../node.js';
 import type { CommandCosts } from '../stats/command-costs.js';
 import { CommandDeltaReader } from '../stats/command-deltas.js';
 import type { CommandStats } from '../stats/command-stats.js';
+import { summarizeJobs } from '../stats/job-stats.js';
 import type { ProcessStats } from '../stats/process-stats.js';
 import { StorageActivityReader, type StorageSource } from '../stats/storage-stats.js';
 import type { DiskStats } from './disk-stats.js';
@@ -34,6 +37,7 @@ export interface ActivityDeps {
     readonly hotKeys: HotKeysView;
   };
   readonly stats: Pick<ProcessStats, 'cpu' | 'loop' | 'memoryBytes' | 'connections' | 'machineIdleMs'>;
+  readonly env?: Pick<Env, 'jobs' | 'memory'>;
   readonly disk: () => DiskStats;
   readonly monotonicMs: () => number;
   /** Returns the node, or undefined while it is loading its data. */
@@ -151,7 +155,7 @@ export class ActivityReader {
   }
 
   private process(): ProcessState {
-    const { stats, disk } = this.deps;
+    const { env, stats, disk } = this.deps;
     const [cpuMs, loopBusyMs, idleMs] = [totalCpuMs(stats), stats.loop().busyMs, stats.machineIdleMs()];
     const node = this.deps.node();
     const storage = this.deps.storage?.();
@@ -165,6 +169,12 @@ export class ActivityReader {
       diskLow: node?.replicas.diskLow ?? false,
       waitsFor: node?.readiness.reasons().join('; ') ?? '',
       ...(storage && { storage: this.storageActivity.take(storage) }),
+      ...(env && {
+        jobs: [...summarizeJobs(env.jobs).values()],
+        accounts: env.memory
+          .list()
+          .filter(({ depth, usedBytes, rejections }) => depth === 0 || usedBytes + rejections > 0),
+      }),
     };
     this.reportedCpuMs = cpuMs;
     this.reportedBusyMs = loopBusyMs;

@@ -2,11 +2,13 @@
  * The node's Prometheus metrics. Values are read from the node's own counters at scrape time, so the metrics
  * add no work to the hot path. A metric whose name ends in `_total` is a counter, and any other is a gauge.
  */
+
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { PoolStats } from '../../slot/state/pool/pool-stats.js';
 import { registerLimitMetrics } from '../limits/limit-metrics.js';
 import type { Node } from '../node.js';
 import { commandMetrics } from '../stats/command-metrics.js';
+import { addJobMetrics } from '../stats/job-stats.js';
 import type { ProcessStats } from '../stats/process-stats.js';
 import { engineStats, keysRead } from '../stats/storage-stats.js';
 import { addMaintenanceMetrics, type MaintenanceSources } from './maintenance-metrics.js';
@@ -61,6 +63,7 @@ export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: Maint
   backpressureMetrics(metric, node);
   peerMetrics(metric, stats);
   metric('disk_low', '1 if free disk space is low, otherwise 0', () => (node.replicas.diskLow ? 1 : 0));
+  addJobMetrics(registry, () => node.runtime.env.jobs);
   addMaintenanceMetrics(registry, maintenance);
   metric('clients', 'Number of client connections', () => stats.connections());
   metric('requests_total', 'Number of client requests received', () => stats.counters().requests);

@@ -65,6 +65,8 @@ function nodeActivity(manager: Manager, reports: ReportsByNode): AdminActivity['
       memoryBytes: process.memoryBytes,
       clients: process.clients,
       diskFreeBytes: process.diskFreeBytes,
+      jobs: process.jobs ?? [],
+      accounts: process.accounts ?? [],
     };
   });
 }

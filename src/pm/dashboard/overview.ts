@@ -182,6 +182,8 @@ function nodeStats(report: NodeReport): NodeLoad {
     busy: Math.round(perSecond(loopBusyMs, report.spanMs)),
     cpu: Math.round(perSecond(cpuMs, report.spanMs)),
     ...{ memoryBytes, clients, diskFreeBytes, diskBytes, waitsFor },
+    jobs: report.process.jobs ?? [],
+    accounts: report.process.accounts ?? [],
     ...(report.process.storage && { storage: nodeStorage(report.process.storage, report.spanMs) }),
   };
 }

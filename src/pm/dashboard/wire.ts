@@ -3,6 +3,7 @@
  * Views also pass between PMs, which may run different releases, so property names must stay stable. User
  * data such as keys and command arguments is encoded as Latin-1, one character per byte.
  */
+import type { ProcessState } from '../../cluster/activity.js';
 import type { BackupGap } from '../../cluster/backup-status.js';
 
 export interface SessionView {
@@ -79,7 +80,7 @@ export interface NodeRow {
   readonly now?: NodeLoad;
 }
 
-export interface NodeLoad {
+export interface NodeLoad extends Pick<ProcessState, 'jobs' | 'accounts'> {
   readonly callsPerSecond: number;
   /** Event loop utilization, in thousandths. */
   readonly busy: number;

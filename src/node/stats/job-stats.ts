@@ -1,0 +1,56 @@
+/** The statistics of background jobs. They are summed by kind, because a node may have a job for each of its slots. */
+import { Counter, Gauge, type Registry } from 'prom-client';
+import type { JobActivity } from '../../cluster/activity.js';
+import { JOB_WEIGHTS, type JobKind } from '../../runtime/jobs/job.js';
+import type { JobScheduler } from '../../runtime/jobs/scheduler.js';
+
+/** A larger debt has no further effect, and may be infinite. */
+const DEBT_MAX = 2;
+const NO_JOBS = { count: 0, done: 0, total: 0, debt: 0 };
+
+export function summarizeJobs(jobs: JobScheduler): ReadonlyMap<string, JobActivity> {
+  const byKind = new Map<string, JobActivity>();
+  for (const { kind, subject, done, total, debt } of jobs.list()) {
+    const sum = byKind.get(kind) ?? NO_JOBS;
+    byKind.set(kind, {
+      kind,
+      count: sum.count + 1,
+      subject: sum.count === 0 ? subject : '',
+      done: sum.done + Math.min(done, total),
+      total: sum.total + total,
+      debt: Math.min(DEBT_MAX, Math.max(sum.debt, debt)),
+    });
+  }
+  return byKind;
+}
+
+export function addJobMetrics(registry: Registry, jobs: () => JobScheduler): void {
+  const kinds = Object.keys(JOB_WEIGHTS) as JobKind[];
+  const options = { labelNames: ['kind'], registers: [registry] };
+  const gauge = (name: string, help: string, read: (sum: typeof NO_JOBS) => number): Gauge =>
+    new Gauge({
+      ...options,
+      name,
+      help,
+      collect() {
+        const sums = summarizeJobs(jobs());
+        for (const kind of kinds) this.set({ kind }, read(sums.get(kind) ?? NO_JOBS));
+      },
+    });
+  gauge('talus_jobs', 'Number of background jobs that are running or waiting', ({ count }) => count);
+  gauge(
+    'talus_job_progress_ratio',
+    'Completed fraction of the jobs of known size',
+    ({ done, total }) => total && done / total,
+  );
+  gauge('talus_job_debt', 'How far the jobs are behind; above 1, writes are slowed down', ({ debt }) => debt);
+  new Counter({
+    ...options,
+    name: 'talus_job_seconds_total',
+    help: 'Time spent in the steps of background jobs',
+    collect() {
+      this.reset();
+      for (const kind of kinds) this.inc({ kind }, (jobs().queues.get(kind)?.stats.busyMs ?? 0) / 1000);
+    },
+  });
+}
