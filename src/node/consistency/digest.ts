@@ -37,7 +37,12 @@ import {
 import { generationRange, pageKey, pageNumberOfKey } from '../../slot/model/page-keys.js';
 import { INDEX_RECORD, postingRange } from '../../slot/model/secondary-index.js';
 import type { Generation } from '../../slot/model/value-body.js';
-import { type RowReader, type RowSource, readMerged } from '../../slot/state/buffer/merged-cursor.js';
+import {
+  type BatchRange,
+  type RowReader,
+  type RowSource,
+  readMerged,
+} from '../../slot/state/buffer/merged-cursor.js';
 import {
   EXPIRIES,
   INTERNAL,
@@ -48,7 +53,7 @@ import {
 } from '../../slot/state/buffer/row-kinds.js';
 import type { BufferSnapshot } from '../../slot/state/buffer/write-buffer.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
-import { decodeRecord } from '../../slot/state/record-codec.js';
+import { decodeRecord, headRulesOutPages } from '../../slot/state/record-codec.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import { isSparse } from '../../slot/state/values/sparse-pages.js';
 import { concatenatedBytes } from '../../slot/tree/byte-list.js';
@@ -74,14 +79,15 @@ export type DigestResult =
   /** The replica has no digest for this log index. It may have one for a later index. */
   | { readonly kind: 'skipped' };
 
-const INITIAL_BUFFER_BYTES = 64 * 1024;
+const HASH_BUFFER_BYTES = 64 * 1024;
 /**
  * Fixed overhead added to each row's size. Processing a small row takes about as long as hashing this many
  * bytes of a large one.
  */
 const ROW_COST_BYTES = 256;
-/** The most that is read and hashed at a time. */
-const BATCH_MAX = { count: 256, bytesMax: 256 * 1024 };
+/** The most that is read and hashed at a time. The cursor reads one more row, and each read has a high fixed cost. */
+const BATCH_ROWS = { min: 255, max: 999 };
+const BATCH_BYTES_MAX = 256 * 1024;
 
 export const SKIPPED = { kind: 'skipped' } as const;
 
@@ -110,7 +116,8 @@ class RangeHasher {
   /** False if the slot has never had a secondary index, and therefore has no postings. */
   private readonly hasIndexes: boolean;
   private readonly cursor: RowCursor;
-  private readonly hashInput = new ByteWriter(INITIAL_BUFFER_BYTES);
+  private readonly sha256 = createHash('sha256');
+  private hashInput = new ByteWriter(HASH_BUFFER_BYTES);
   private budget: number;
   private rows = 0;
   private bytes = 0;
@@ -131,12 +138,14 @@ class RangeHasher {
     const { stateId } = this;
     const records = { from: stateRange(stateId).from, to: recordRangeEnd(stateId) };
     const next =
-      (await this.hashArea(records, RECORDS, (value) => generationOf(decodeRecord(value)))) ??
+      (await this.hashArea(records, RECORDS, (value) =>
+        headRulesOutPages(value) ? undefined : generationOf(decodeRecord(value)),
+      )) ??
       (await this.hashArea(expiryRange(stateId), EXPIRIES)) ??
       (this.hasIndexes ? await this.hashArea(postingRange(stateId), POSTINGS) : undefined) ??
       (await this.hashArea(internalRange(stateId), INTERNAL));
     if (next === undefined) this.hashInput.varint(this.keyCount);
-    const hash = createHash('sha256').update(this.hashInput.finish()).digest('hex');
+    const hash = this.sha256.update(this.hashInput.finish()).digest('hex');
     return { kind: 'digest', hash, next, rows: this.rows, bytes: this.bytes };
   }
 
@@ -193,7 +202,9 @@ class RangeHasher {
       buffered: (row, key) => [key, kind.value(row)],
     };
     for (let from: Buffer | undefined = range.from; from !== undefined && this.source.buffer.isValid(); ) {
-      const batch = await readMerged(this.source, reader, { ...range, from, ...BATCH_MAX }, (rows, next) => {
+      const count = this.budget > BATCH_BYTES_MAX ? BATCH_ROWS.max : BATCH_ROWS.min;
+      const limited: BatchRange = { ...range, from, count, bytesMax: Math.min(BATCH_BYTES_MAX, this.budget) };
+      const batch = await readMerged(this.source, reader, limited, (rows, next) => {
         from = next;
         return rows;
       });
@@ -203,6 +214,9 @@ class RangeHasher {
 
   private hash(key: Buffer, value: Buffer): void {
     this.hashInput.bytes(keyWithoutState(key)).bytes(value);
+    if (this.hashInput.length < 0.8 * HASH_BUFFER_BYTES) return;
+    this.sha256.update(this.hashInput.finish());
+    this.hashInput = new ByteWriter(HASH_BUFFER_BYTES);
   }
 
   /** Charges a row to the budget. Returns false once the budget is used up. */

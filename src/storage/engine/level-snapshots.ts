@@ -103,7 +103,8 @@ export class LevelSnapshots {
  * public `nextv` would reject without calling LevelDB.
  */
 export async function assertNoReadError(iterator: object, abort: AbortController): Promise<boolean> {
-  abort.abort();
+  // The default reason is an exception with a stack trace.
+  abort.abort('end of step');
   try {
     await (iterator as { _nextv(count: number): Promise<unknown> })._nextv(1);
     return true;
