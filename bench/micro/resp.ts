@@ -4,12 +4,15 @@
  *
  *     node dist/bench/micro/resp.js [seconds]
  */
+
 import type { ByteStream } from '../../src/resp/byte-stream.js';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import { Connection } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { RequestParser } from '../../src/resp/parser.js';
 import { OK } from '../../src/resp/reply.js';
+import { realEnv } from '../../testkit/real-env.js';
 
 const CHUNK_BYTES = 65_536;
 const seconds = Number(process.argv[2] ?? '2');
@@ -65,6 +68,7 @@ function measureConnection(): void {
     remoteAddress: 'client:1',
     localAddress: 'server:1',
     limits: DEFAULT_CONNECTION_LIMITS,
+    memory: new ClientMemory(realEnv),
     scheduler: new FairScheduler((run) => void due.push(run)),
   };
   const connection = new Connection(stream, options, () => ({

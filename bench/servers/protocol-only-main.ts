@@ -5,12 +5,14 @@
  *     node dist/bench/servers/protocol-only-main.js <port>
  */
 
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import type { RequestHandler } from '../../src/resp/connection.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk, error, integer, NULL, OK, type Reply, simple } from '../../src/resp/reply.js';
 import { RespServer } from '../../src/resp/server.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
+import { realEnv } from '../../testkit/real-env.js';
 
 const values = new Map<string, Buffer>();
 const counters = new Map<string, number>();
@@ -45,6 +47,7 @@ const handler: RequestHandler = {
 
 let connections = 0;
 const server = new RespServer({
+  memory: new ClientMemory(realEnv),
   host: '127.0.0.1',
   port: Number(process.argv[2] ?? 0),
   maxClients: 10_000,

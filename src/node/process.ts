@@ -7,6 +7,7 @@ import type { TlsOptions } from 'node:tls';
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Boot, Topology } from '../cluster/topology.js';
 import { renewCertificate, startCertificateRenewal } from '../join/certificate-renewal.js';
+import { ClientMemory } from '../resp/client-memory.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import { RespServer } from '../resp/server.js';
 import { ReplyWriter } from '../resp/writer.js';
@@ -25,6 +26,7 @@ import { type Env, pause, silentLog } from '../runtime/env.js';
 import { memoryLimits } from '../runtime/memory-limit.js';
 import { openProcessDirectory, waitForStopSignal } from '../runtime/process.js';
 import { awakeMs, cachedAwakeMs, systemEnv } from '../runtime/system-env.js';
+import { chargeScriptsTo } from '../scripting/state-machine.js';
 import { SyncMarkFile } from '../storage/binlog/sync-mark.js';
 import { isCorruption } from '../storage/corruption.js';
 import { DiskFull } from '../storage/disk-full.js';
@@ -48,9 +50,10 @@ import { ClientSession, type Port } from './clients/session.js';
 import { StartupSessionDeps } from './clients/startup-deps.js';
 import { type NodeConfig, toNodeSettings } from './config/config.js';
 import { logConfigWarnings } from './config/config-warnings.js';
-import { nodeMemoryBytes, queueBytesMax } from './config/memory-defaults.js';
+import { nodeMemoryBytes, peerStreamBytesMax } from './config/memory-defaults.js';
 import {
   engineOpenDiskBytes,
+  limitAccounts,
   openTablesMax,
   transportLimits,
   writeBufferBytes,
@@ -201,7 +204,7 @@ class NodeProcess {
   private readonly backups: BackupRetention;
   private readonly startedAtMs: number;
   private readonly processStats = createSystemStats();
-  private readonly queueBytesMax: ReturnType<typeof queueBytesMax>;
+  private readonly clientMemory: ClientMemory;
 
   constructor(
     private readonly config: NodeConfig,
@@ -212,7 +215,9 @@ class NodeProcess {
     private readonly startManager: StartManager | undefined,
   ) {
     this.ports = resolvePorts(config);
-    this.queueBytesMax = queueBytesMax(nodeMemoryBytes(memoryLimits(), config.memoryPercent));
+    limitAccounts(env.memory, config, memoryLimits());
+    chargeScriptsTo(env.memory);
+    this.clientMemory = new ClientMemory(env);
     this.security = loadSecurityFromSettings(config);
     this.stopWatchingSecrets = watchSecretFiles(config, this.security, env);
     this.stopCertificateRenewal = startCertificateRenewal(config, env);
@@ -273,8 +278,7 @@ class NodeProcess {
         return view.settings.verifyBytesPerSecond;
       },
     };
-    const router = { ...settings.router, peerRequestBytesMax: this.queueBytesMax.peerRequests };
-    const liveSettings = { ...settings, slot, snapshot, verify, router };
+    const liveSettings = { ...settings, slot, snapshot, verify };
     this.node = await Node.open(this.createRuntime(), liveSettings, () => view, process.pid);
     this.sessionDeps.node = this.node;
     this.announcer = new FailoverAnnouncer(env, this.node, this.sentinelPort);
@@ -443,7 +447,7 @@ class NodeProcess {
 
   private async connectPeers(identity: Identity): Promise<PeerTransport> {
     const { config, security, presence } = this;
-    const limits = transportLimits(this.queueBytesMax.peerStream);
+    const limits = transportLimits(peerStreamBytesMax(nodeMemoryBytes(memoryLimits(), config.memoryPercent)));
     const transport = presence.connect(identity, limits, (reason) => this.fatal(new Error(reason)));
     this.transport = transport;
     // Peers connect while the node is still being opened, so `this.node` may be unset.
@@ -511,7 +515,7 @@ class NodeProcess {
         },
       },
       env,
-      unreadBytesMax: Math.max(this.queueBytesMax.unreadReplies, config.clientOutputBufferMax),
+      memory: this.clientMemory,
       nextConnectionId: () => ++this.connectionId,
       writer: new ReplyWriter(),
       open: (connection) => this.openSession(connection, kind),

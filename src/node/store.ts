@@ -59,7 +59,7 @@ export class Store {
       scheduler: this.scheduler,
       snapshots: this.snapshots,
       settings: settings.slot,
-      pool: new SharedPool(settings.slot),
+      pool: new SharedPool(settings.slot, env.memory),
       sendRaftMessage: (to, groupId, message) => peers.outbox.enqueue(to, groupId, message),
       isDown: (nodeId) => nodeId !== registration.nodeId && !peers.liveness.isReachable(nodeId),
       featureLevel: () => routing.published.featureLevel,

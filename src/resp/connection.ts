@@ -23,17 +23,22 @@
  *   (resp/fair-scheduler.ts). The resulting replies are sent in as few writes as `replyBatchBytes` allows.
  * - After `closed` or `kill`, nothing is written and late replies are dropped.
  */
+
+import { type MemoryAccount, SMALL_BYTES } from '../runtime/memory/account.js';
+import type { MemoryTree } from '../runtime/memory/tree.js';
 import type { ByteStream } from './byte-stream.js';
+import type { EvictableClient } from './client-memory.js';
 import type { Protocol } from './encoder.js';
 import type { FairScheduler } from './fair-scheduler.js';
 import type { Completion, ConnectionOptions, RequestHandler } from './handler.js';
+import { InputMemory } from './input-memory.js';
 import type { PendingReply } from './output-queue.js';
 import { OutputQueue } from './output-queue.js';
 import { ProtocolError, RequestParser } from './parser.js';
 import { error, type Reply } from './reply.js';
+import { completionBytes, type Repeat, ReplyAdmission } from './reply-admission.js';
 import type { BatchedClient } from './reply-batcher.js';
 import type { ReplySharing } from './reply-sharing.js';
-import type { ReplyThrottle } from './reply-throttle.js';
 import { ReplyWriter } from './writer.js';
 
 export type { ConnectionOptions, RequestHandler } from './handler.js';
@@ -50,14 +55,18 @@ type State = 'open' | 'closing' | 'closed';
  * processing runs.
  */
 const READ_AHEAD_BYTES = 131_072;
+/** The replies to writes cannot wait or fail. They may fill their account to this multiple of its limit. */
+const OVERDRAFT_FACTOR = 2;
 
-export class Connection {
+export class Connection implements EvictableClient {
   readonly id: number;
   readonly remoteAddress: string;
   readonly localAddress: string;
   /** Counters for CLIENT LIST and metrics. */
   bytesReceived = 0;
   requests = 0;
+  /** Set by the handler. Returns undefined unless the request has no effects. */
+  findRepeat: ((argv: Buffer[]) => Repeat | undefined) | undefined;
 
   private readonly handler: RequestHandler;
   private readonly scheduler: FairScheduler;
@@ -69,6 +78,8 @@ export class Connection {
   private state: State = 'open';
   private currentProtocol: Protocol = 2;
   private readonly outgoing: OutputQueue;
+  private readonly input: InputMemory;
+  private readonly admission: ReplyAdmission;
   /**
    * `dispatching` belongs to the request that is being passed to the handler, and `blockingReply` to the
    * request that has put parsing on hold.
@@ -99,7 +110,11 @@ export class Connection {
       options.limits,
       options.writer ?? new ReplyWriter(),
       options.scheduler,
+      options.memory,
     );
+    this.input = new InputMemory(options.memory, () => this.schedule());
+    this.admission = new ReplyAdmission(options.memory, this.outgoing);
+    options.memory.clients.add(this);
     this.parser = new RequestParser(options.limits.parser);
     this.handler = open(this);
   }
@@ -143,6 +158,8 @@ export class Connection {
     if (!this.outgoing.push(message, this.currentProtocol, afterPending))
       this.disconnect('unread messages exceed subscriber-output-buffer-max');
     else if (this.outgoing.ready) this.onReplyReady();
+    const { memory } = this.options;
+    if (memory.accounts.subscribers.isOverLimit) memory.evictLargest(memory.accounts.subscribers);
   }
 
   /**
@@ -183,12 +200,19 @@ export class Connection {
     return this.outgoing.bytesSent;
   }
 
-  /**
-   * The server-wide throttle on unread replies. It is consulted before running a request whose reply may be
-   * large.
-   */
-  get replyThrottle(): ReplyThrottle {
-    return this.scheduler.replyThrottle;
+  get memory(): MemoryTree {
+    return this.options.memory.accounts;
+  }
+
+  bytesHeldIn(account: MemoryAccount): number {
+    const { input, subscribers } = this.memory;
+    if (account === input) return this.input.partial?.memory.bytes ?? 0;
+    return account === subscribers ? this.outgoing.pushedBytes : this.outgoing.replyMemoryBytes;
+  }
+
+  get progress(): number | undefined {
+    if (this.stream.unsentBytes > 0) return this.bytesSent - this.stream.unsentBytes;
+    return this.input.partial === undefined || this.paused ? undefined : this.bytesReceived;
   }
 
   get replySharing(): ReplySharing | undefined {
@@ -329,7 +353,10 @@ export class Connection {
 
   private inputExhausted(): void {
     if (this.inputEnded) this.closeAfterReplies();
-    if (this.state === 'open') this.resumeReading();
+    if (this.state !== 'open') return;
+    this.input.onPartialRequest(this.parser.partialBytes);
+    if (this.input.isWaiting) this.pauseReading();
+    else this.resumeReading();
   }
 
   private resumeReading(): void {
@@ -345,24 +372,52 @@ export class Connection {
   }
 
   private dispatch(argv: Buffer[]): void {
-    this.requests += 1;
+    const sequence = ++this.requests;
+    const largeRequest = this.input.take();
     this.scheduler.countRequest();
     const pending = this.outgoing.reserve(this.currentProtocol, argv.length);
     this.dispatching = pending;
-    const flow = this.handler.execute(argv, (completion) => this.completeRequest(pending, completion));
+    const flow = this.handler.execute(argv, (completion) => {
+      if (largeRequest !== undefined) this.input.release(largeRequest);
+      this.admitReply(pending, argv, completion, sequence === this.requests);
+    });
     this.dispatching = undefined;
     if (flow === 'hold' && !pending.isComplete) this.blockingReply = pending;
   }
 
-  private completeRequest(pending: PendingReply, completion: Completion): void {
+  private admitReply(pending: PendingReply, argv: Buffer[], completion: Completion, isLast: boolean): void {
+    if (this.state === 'closed') return;
+    const bytes = completionBytes(completion);
+    const repeat = this.admission.admits(completion, bytes, isLast) ? undefined : this.findRepeat?.(argv);
+    if (repeat === undefined) this.completeRequest(pending, completion, bytes);
+    else if (isLast) this.repeatLater(pending, bytes, repeat);
+    else this.completeRequest(pending, this.admission.reject());
+  }
+
+  private repeatLater(pending: PendingReply, bytes: number, repeat: Repeat): void {
+    this.blockingReply = pending;
+    this.admission.retry(bytes, repeat, (completion) => this.completeRequest(pending, completion));
+  }
+
+  private completeRequest(
+    pending: PendingReply,
+    completion: Completion,
+    bytes = completionBytes(completion),
+  ): void {
     if (this.state === 'closed') return;
     if (completion.kind === 'close') this.closeAfterReplies();
-    const isWithinLimit = this.outgoing.complete(pending, completion);
+    const isWithinLimit = this.outgoing.complete(pending, completion, bytes);
     const wasBlocking = pending === this.blockingReply;
     if (wasBlocking) this.blockingReply = undefined;
     if (!isWithinLimit) this.disconnect('unread replies exceed client-output-buffer-max');
     else if (wasBlocking) this.schedule();
     else if (this.outgoing.isFront(pending)) this.onReplyReady();
+    const { memory } = this.options;
+    const { replies } = memory.accounts;
+    if (!replies.isOverLimit) return;
+    memory.evictStalled(replies);
+    if (bytes > SMALL_BYTES && replies.usedBytes > OVERDRAFT_FACTOR * replies.limitBytes)
+      memory.evictLargest(replies);
   }
 
   /**
@@ -403,7 +458,7 @@ export class Connection {
     this.markClosed();
   }
 
-  private disconnect(reason: string): void {
+  disconnect(reason: string): void {
     this.options.onOutputLimit?.(this, reason);
     this.kill();
   }
@@ -411,6 +466,9 @@ export class Connection {
   private markClosed(): void {
     this.state = 'closed';
     this.outgoing.clear();
+    this.input.close();
+    this.admission.close();
+    this.options.memory.clients.delete(this);
     this.blockingReply = undefined;
     this.parser.clear();
     this.handler.closed();

@@ -11,8 +11,6 @@
 import { type Env, LOOP_BUDGET_MS } from '../runtime/env.js';
 import { ReplyBatcher } from './reply-batcher.js';
 import { ReplySharing } from './reply-sharing.js';
-import { ReplyThrottle } from './reply-throttle.js';
-import { UnreadBudget } from './unread-allowance.js';
 
 /** Maximum number of requests per iteration, which amounts to a few milliseconds of work. */
 const REQUESTS_MAX = 256;
@@ -24,10 +22,6 @@ const CLOCK_CHECK_INTERVAL = 16;
 export class FairScheduler {
   /** Batches the replies that were ready synchronously. */
   readonly batcher: ReplyBatcher;
-  /** Limits the total unread replies of clients that write long pipelines before reading. */
-  readonly unreadBudget = new UnreadBudget();
-  /** Delays requests whose replies may be large. */
-  readonly replyThrottle: ReplyThrottle;
   /** Lets identical reads share a large reply. */
   readonly replySharing: ReplySharing | undefined;
   private requestsLeft: number;
@@ -53,7 +47,6 @@ export class FairScheduler {
     /** If no timers are provided, reply sharing is disabled. */
     after?: Env['after'],
   ) {
-    this.replyThrottle = new ReplyThrottle(after ?? (() => ({ cancel: () => {} })));
     this.replySharing = after && new ReplySharing(after);
     this.requestsLeft = requestsMax;
     this.batcher = new ReplyBatcher(deferOnce);

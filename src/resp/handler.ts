@@ -3,6 +3,7 @@
  * creating a connection.
  */
 
+import type { ClientMemory } from './client-memory.js';
 import type { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionLimits } from './limits.js';
 import type { Reply } from './reply.js';
@@ -58,6 +59,8 @@ export interface ConnectionOptions {
   readonly limits: ConnectionLimits;
   /** Shared by all connections of a server. */
   readonly scheduler: FairScheduler;
+  /** Shared by all connections of a node. */
+  readonly memory: ClientMemory;
   /** May be shared by all connections of a process. */
   readonly writer?: ReplyWriter;
   /** Called before a client is disconnected for leaving too much output unread. */

@@ -10,8 +10,10 @@
  *
  * This file only reports when a limit is exceeded. `Connection` then disconnects the client.
  */
+import { Reservation, SMALL_BYTES } from '../runtime/memory/account.js';
 import { invariant } from '../util/assert.js';
 import type { ByteStream } from './byte-stream.js';
+import type { ClientMemory } from './client-memory.js';
 import {
   encodeIncrementally,
   encodeReply,
@@ -31,16 +33,18 @@ export class OutputQueue {
   private readonly replies: ReplyQueue;
   /** Undefined while the client is reading, in which case it may leave `replyBytesSoft` bytes unread. */
   private unreadAllowance: UnreadAllowance | undefined;
-  /** The queued bytes that have already been reported to the server's `ReplyThrottle`. */
-  private reportedBytes = 0;
+  /** The bytes in the stream that the allowance does not cover. */
+  private readonly streamMemory: Reservation;
 
   constructor(
     private readonly stream: ByteStream,
     private readonly limits: ConnectionLimits,
     private readonly writer: ReplyWriter,
-    private readonly scheduler: Pick<FairScheduler, 'replyThrottle' | 'isTimeUp' | 'unreadBudget'>,
+    private readonly scheduler: Pick<FairScheduler, 'isTimeUp'>,
+    private readonly memory: ClientMemory,
   ) {
-    this.replies = new ReplyQueue(limits.replyBytesInitialEstimate);
+    this.replies = new ReplyQueue(limits.replyBytesInitialEstimate, memory);
+    this.streamMemory = new Reservation(memory.accounts.replies);
   }
 
   /** Number of requests whose replies have not been written to the stream. */
@@ -61,6 +65,17 @@ export class OutputQueue {
   /** Reply bytes that the client has not read yet. */
   get unreadBytes(): number {
     return this.replies.queuedBytes + this.stream.unsentBytes;
+  }
+
+  get pushedBytes(): number {
+    return this.replies.pushedBytes;
+  }
+
+  /** This client's part of the account for replies. */
+  get replyMemoryBytes(): number {
+    return (
+      this.replies.chargedReplyBytes + this.streamMemory.bytes + (this.unreadAllowance?.grantedBytes ?? 0)
+    );
   }
 
   /** True if the pending output is small enough to be batched with the replies of other clients. */
@@ -86,9 +101,8 @@ export class OutputQueue {
   }
 
   /** Stores the result of a request. Returns false if the client's unread replies now exceed the limit. */
-  complete(pending: PendingReply, completion: Completion): boolean {
-    this.replies.complete(pending, completion);
-    this.reportToThrottle();
+  complete(pending: PendingReply, completion: Completion, bytes: number): boolean {
+    this.replies.complete(pending, completion, bytes);
     return this.unreadBytes <= this.limits.replyBytesMax;
   }
 
@@ -116,7 +130,7 @@ export class OutputQueue {
       if (this.writer.length >= this.limits.replyBatchBytes) this.writeBatch();
     } while (this.mayWrite);
     if (this.writer.length > 0) this.writeBatch();
-    this.reportToThrottle();
+    this.chargeStream();
   }
 
   /**
@@ -146,35 +160,28 @@ export class OutputQueue {
    * Raises the allowance of a client that has read nothing for a while. Returns false if it cannot be raised.
    */
   growAllowance(): boolean {
-    return this.allowance().grow();
+    return this.allowance().grow(this.replyMemoryBytes);
   }
 
   drained(): void {
+    this.streamMemory.release();
     this.unreadAllowance?.reset();
     this.unreadAllowance = undefined;
   }
 
   private allowance(): UnreadAllowance {
-    this.unreadAllowance ??= new UnreadAllowance(this.limits, this.scheduler.unreadBudget);
+    this.unreadAllowance ??= new UnreadAllowance(this.limits, this.memory.accounts.replies);
     return this.unreadAllowance;
   }
 
   clear(): void {
     this.replies.clear();
-    this.reportToThrottle();
     this.drained();
   }
 
-  /**
-   * Reports the queued bytes to the server's `ReplyThrottle`. Push messages are excluded, because clients
-   * share them and they have their own limit.
-   */
-  private reportToThrottle(): void {
-    const queuedBytes = this.replies.queuedBytes - this.replies.pushedBytes;
-    if (queuedBytes === this.reportedBytes) return;
-    const change = queuedBytes - this.reportedBytes;
-    this.reportedBytes = queuedBytes;
-    this.scheduler.replyThrottle.addBytes(change);
+  private chargeStream(): void {
+    const bytes = this.stream.unsentBytes - (this.unreadAllowance?.grantedBytes ?? 0);
+    this.streamMemory.resize(bytes > SMALL_BYTES ? bytes : 0);
   }
 
   private writeBatch(): void {
@@ -213,6 +220,8 @@ export interface PendingReply {
   closesConnection: boolean;
   /** Estimated number of bytes that remain to be written. */
   bytes: number;
+  /** The size with which the reply is recorded in its memory account, or 0. */
+  chargedBytes: number;
   /** The remaining increments of a large reply that has been partially sent. */
   increments: Iterator<Buffer | undefined> | undefined;
   readonly isPush: boolean;
@@ -236,12 +245,16 @@ class ReplyQueue {
   /** Number of completed requests among the unsent entries. */
   private completedCount = 0;
   argumentsInFlight = 0;
+  chargedReplyBytes = 0;
 
   /**
    * `expectedReplyBytes` estimates the size of a reply. It rises to the largest recent reply at once, and
    * falls by an eighth of the difference with each smaller reply.
    */
-  constructor(private expectedReplyBytes: number) {}
+  constructor(
+    private expectedReplyBytes: number,
+    private readonly memory: ClientMemory,
+  ) {}
 
   /** Number of requests whose replies have not been sent. */
   get length(): number {
@@ -296,6 +309,7 @@ class ReplyQueue {
       reply: undefined,
       closesConnection: false,
       bytes: 0,
+      chargedBytes: 0,
       increments: undefined,
       isPush: false,
     };
@@ -314,6 +328,7 @@ class ReplyQueue {
       reply: message,
       closesConnection: false,
       bytes,
+      chargedBytes: 0,
       increments: undefined,
       isPush: true,
     };
@@ -324,9 +339,18 @@ class ReplyQueue {
     this.pushCount += 1;
     this.pushedByteCount += bytes;
     this.queuedByteCount += bytes;
+    if (this.queuedByteCount > SMALL_BYTES) this.charge(pending, 1);
   }
 
-  complete(pending: PendingReply, completion: Completion): void {
+  private charge(pending: PendingReply, sign: 1 | -1): void {
+    const bytes = sign > 0 ? pending.bytes : pending.chargedBytes;
+    if (bytes === 0) return;
+    pending.chargedBytes += sign * bytes;
+    if (!pending.isPush) this.chargedReplyBytes += sign * bytes;
+    this.memory.charge(pending.reply!, bytes, pending.isPush, sign);
+  }
+
+  complete(pending: PendingReply, completion: Completion, bytes: number): void {
     invariant(!pending.isComplete, 'request was completed twice');
     pending.isComplete = true;
     this.completedCount += 1;
@@ -334,9 +358,10 @@ class ReplyQueue {
     if (completion.kind === 'close') pending.closesConnection = true;
     else if (completion.kind !== 'noReply') {
       pending.reply = completion;
-      pending.bytes = estimateReplyBytes(completion);
+      pending.bytes = bytes;
     }
     this.queuedByteCount += pending.bytes;
+    if (this.queuedByteCount > SMALL_BYTES) this.charge(pending, 1);
     const overestimate = this.expectedReplyBytes - pending.bytes;
     this.expectedReplyBytes = pending.bytes + (overestimate > 0 ? overestimate * ESTIMATE_DECAY : 0);
   }
@@ -368,6 +393,7 @@ class ReplyQueue {
     if (pending.isPush) this.pushCount -= 1;
     else this.completedCount -= 1;
     this.markWritten(pending, pending.bytes);
+    this.charge(pending, -1);
     // The entry stays in the array for a while, so release its payload.
     pending.reply = undefined;
     pending.increments = undefined;
@@ -381,6 +407,7 @@ class ReplyQueue {
   }
 
   clear(): void {
+    for (const pending of this.entries) this.charge(pending, -1);
     this.entries = [];
     this.front = 0;
     this.queuedByteCount = 0;

@@ -76,6 +76,11 @@ export class RequestParser {
     return this.inputBuffer.bufferedBytes;
   }
 
+  /** The bytes that have been received of an incomplete request. */
+  get partialBytes(): number {
+    return this.requestBytes - (this.stage === 'bulk' ? this.bulkBytes : 0) + this.bufferedBytes;
+  }
+
   /** Whether any received bytes have not been returned as a request yet. */
   get hasInput(): boolean {
     return this.stage !== 'request' || this.bufferedBytes > 0;

@@ -7,10 +7,12 @@
  * moment, because closing a socket with unread bytes sends a TCP reset, which may overtake the last reply.
  * Authentication, protected mode and command execution are left to the handler.
  */
+
 import net from 'node:net';
 import tls from 'node:tls';
 import type { Env } from '../runtime/env.js';
 import type { ByteStream } from './byte-stream.js';
+import type { ClientMemory } from './client-memory.js';
 import { Connection, type RequestHandler } from './connection.js';
 import { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionLimits } from './limits.js';
@@ -23,8 +25,7 @@ export interface RespServerOptions {
   readonly port: number;
   readonly maxClients: number;
   readonly limits: ConnectionLimits;
-  /** Lowers the limit on the total size of the unread replies of all clients. */
-  readonly unreadBytesMax?: number;
+  readonly memory: ClientMemory;
   /**
    * If set, only TLS is accepted. A function is called for each connection, and returns a new object once the
    * certificate has changed.
@@ -95,7 +96,6 @@ export class RespServer {
       () => options.env.loopIterationMs(),
       (delayMs, run) => options.env.after(delayMs, run),
     );
-    if (options.unreadBytesMax !== undefined) this.scheduler.unreadBudget.limitTo(options.unreadBytesMax);
     this.listener = this.createListener();
   }
 
@@ -262,6 +262,7 @@ export class RespServer {
         localAddress: endpoint(socket.localAddress, socket.localPort),
         limits,
         scheduler: this.scheduler,
+        memory: this.options.memory,
         writer: this.writer,
         onOutputLimit: ({ id, remoteAddress, unsentBytes }, reason) =>
           env.log.warn('disconnected client with too much unread output', {

@@ -5,10 +5,10 @@
  * most client libraries write an entire pipeline before they read the first reply, and such a client reads
  * nothing no matter how long the server waits. Its allowance is therefore raised each time that it has read
  * nothing for a moment. The allowance can grow up to the limit at which Redis would also disconnect the
- * client, subject to a budget that all clients share. A client whose allowance cannot grow and that still
+ * client, subject to the node's memory for replies. A client whose allowance cannot grow and that still
  * reads nothing is disconnected.
  */
-import { invariant } from '../util/assert.js';
+import type { MemoryAccount } from '../runtime/memory/account.js';
 import type { ConnectionLimits } from './limits.js';
 
 /**
@@ -19,34 +19,6 @@ const STALL_TIMEOUT_MS = 50;
 const GROWTH_FACTOR = 4;
 /** How long a client may read nothing once its allowance cannot grow. */
 const FINAL_STALL_TIMEOUT_MS = 5_000;
-/** Enough for two clients at the default limit. */
-const GRANTED_BYTES_MAX = 536_870_912;
-
-/** The server-wide budget for unread bytes beyond each client's base allowance. */
-export class UnreadBudget {
-  private granted = 0;
-
-  constructor(private bytesMax = GRANTED_BYTES_MAX) {}
-
-  /** Lowers the limit, on a node with little memory. */
-  limitTo(bytes: number): void {
-    this.bytesMax = Math.min(this.bytesMax, bytes);
-  }
-
-  tryAcquire(bytes: number): boolean {
-    if (this.granted + bytes > this.bytesMax) return false;
-    this.granted += bytes;
-    return true;
-  }
-
-  release(bytes: number): void {
-    this.granted -= bytes;
-    invariant(this.granted >= 0, 'released more bytes than were granted', {
-      granted: this.granted,
-      bytes,
-    });
-  }
-}
 
 export class UnreadAllowance {
   private allowed: number;
@@ -54,7 +26,7 @@ export class UnreadAllowance {
 
   constructor(
     private readonly limits: Pick<ConnectionLimits, 'replyBytesSoft' | 'replyBytesMax'>,
-    private readonly budget: UnreadBudget,
+    private readonly account: MemoryAccount,
   ) {
     this.allowed = limits.replyBytesSoft;
   }
@@ -62,6 +34,11 @@ export class UnreadAllowance {
   /** Encoded bytes that this client may leave unread. */
   get allowedBytes(): number {
     return this.allowed;
+  }
+
+  /** The bytes that have been reserved beyond the base allowance. */
+  get grantedBytes(): number {
+    return this.allowed - this.limits.replyBytesSoft;
   }
 
   /**
@@ -81,10 +58,11 @@ export class UnreadAllowance {
   /**
    * Tries to raise the allowance. Returns false if it cannot grow and the final timeout has already expired.
    */
-  grow(): boolean {
+  grow(ownBytes = this.grantedBytes): boolean {
     const next = Math.max(this.allowed, Math.min(this.allowed * GROWTH_FACTOR, this.limits.replyBytesMax));
     const more = next - this.allowed;
-    if (more > 0 && this.budget.tryAcquire(more)) {
+    if (more > 0 && this.account.admits(more, ownBytes)) {
+      this.account.add(more);
       this.allowed = next;
       this.isFinalWait = next === this.limits.replyBytesMax;
       return true;
@@ -96,7 +74,7 @@ export class UnreadAllowance {
 
   /** Called when the client has read everything or has disconnected. */
   reset(): void {
-    this.budget.release(this.allowed - this.limits.replyBytesSoft);
+    this.account.add(-this.grantedBytes);
     this.allowed = this.limits.replyBytesSoft;
     this.isFinalWait = false;
   }

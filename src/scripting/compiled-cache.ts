@@ -5,8 +5,8 @@
  * The compiled form is an `image`, a snapshot of the Lua VM's memory after compilation. The cache is limited
  * by the total size of the sources and images.
  */
+import type { MemoryAccount } from '../runtime/memory/account.js';
 
-const CACHE_BYTES_MAX = 33_554_432;
 /** For shorter sources, computing the cache key is faster than looking it up. */
 const MEMOIZED_KEY_BYTES_MIN = 1024;
 
@@ -17,7 +17,6 @@ interface CacheEntry {
 export class CompiledCache<Value extends CacheEntry> {
   /** The cached entries, from least to most recently used. */
   private readonly entries = new Map<string, Value>();
-  private bytes = 0;
   /**
    * Memoized cache keys of long sources. They last as long as the source buffer, which a shard retains for
    * its loaded scripts.
@@ -26,13 +25,13 @@ export class CompiledCache<Value extends CacheEntry> {
 
   constructor(private readonly compile: (source: Buffer) => Value) {}
 
-  get(source: Buffer): Value {
+  get(source: Buffer, account: MemoryAccount): Value {
     const cacheKey = this.toCacheKey(source);
     const cached = this.entries.get(cacheKey);
     if (cached !== undefined) this.entries.delete(cacheKey);
     const value = cached ?? this.compile(source);
     this.entries.set(cacheKey, value);
-    if (cached === undefined) this.addAndEvict(cacheKey.length + value.image.bytes);
+    if (cached === undefined) this.addAndEvict(cacheKey.length + value.image.bytes, account);
     return value;
   }
 
@@ -43,12 +42,12 @@ export class CompiledCache<Value extends CacheEntry> {
     return cacheKey;
   }
 
-  private addAndEvict(bytes: number): void {
-    this.bytes += bytes;
+  private addAndEvict(bytes: number, account: MemoryAccount): void {
+    account.add(bytes);
     for (const [oldest, { image }] of this.entries) {
-      if (this.bytes <= CACHE_BYTES_MAX || this.entries.size === 1) return;
+      if (!account.isOverLimit || this.entries.size === 1) return;
       this.entries.delete(oldest);
-      this.bytes -= oldest.length + image.bytes;
+      account.add(-oldest.length - image.bytes);
     }
   }
 }

@@ -31,7 +31,7 @@ export class EvalScripts {
   constructor(private readonly runner: ScriptRunner) {}
 
   get(text: Buffer): CompiledScript {
-    return this.cache.get(text);
+    return this.cache.get(text, this.runner.memory.scriptCache);
   }
 
   run(

@@ -47,7 +47,7 @@ export class FunctionLibraries {
   constructor(private readonly runner: ScriptRunner) {}
 
   get(code: Buffer): LoadedLibrary {
-    return this.cache.get(code);
+    return this.cache.get(code, this.runner.memory.scriptCache);
   }
 
   call(

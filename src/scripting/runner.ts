@@ -2,6 +2,7 @@
 
 import { CommandError } from '../commands/core/command-spec.js';
 import { error, type Reply } from '../resp/reply.js';
+import { MemoryTree } from '../runtime/memory/tree.js';
 import { invariant } from '../util/assert.js';
 import { sha1Hex } from '../util/hashes.js';
 import { Module } from '../util/web-assembly.js';
@@ -21,6 +22,9 @@ const LIMIT_EXCEEDED =
   'ERR script exceeded its instruction, memory or recursion limit; its changes were rolled back';
 
 export class ScriptRunner {
+  memory = new MemoryTree();
+  /** The size of the VM's memory, or 0 if no script has run yet. */
+  memoryBytes = 0;
   private instance: Sandbox | undefined;
 
   /** `readLuaWasm` reads the VM's WebAssembly file. It is called when the first script runs. */
@@ -28,11 +32,6 @@ export class ScriptRunner {
     private readonly readLuaWasm: () => Uint8Array,
     readonly profile: RedisProfile,
   ) {}
-
-  /** The size of the VM's memory, or 0 if no script has run yet. */
-  get memoryBytes(): number {
-    return this.instance?.host.vm.memory.length ?? 0;
-  }
 
   /**
    * Calls `run` with the sandbox. If it exceeds a limit, throws a `CommandError` with `limitMessage`, so the
@@ -45,6 +44,12 @@ export class ScriptRunner {
     } catch (thrown) {
       if (isLimitError(thrown)) throw new CommandError(limitMessage);
       throw thrown;
+    } finally {
+      sandbox.shrink();
+      // The VM's memory is only recorded, because a script must have the same result on every replica.
+      const { length } = sandbox.host.vm.memory;
+      this.memory.scripts.add(length - this.memoryBytes);
+      this.memoryBytes = length;
     }
   }
 

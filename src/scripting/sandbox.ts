@@ -19,7 +19,7 @@ import { captureFullImage, captureSharedImage, type MemoryImage, restoreImage } 
 /** A script that needs more memory than this is aborted. */
 const MEMORY_BYTES_MAX = 256 * 1_048_576;
 /**
- * WebAssembly memory never shrinks, so a VM that has grown beyond this size is replaced before the next run.
+ * WebAssembly memory never shrinks, so a VM that has grown beyond this size is replaced after the run.
  */
 const RETAINED_MEMORY_BYTES_MAX = 64 * 1_048_576;
 const COLLECT_GARBAGE = 2;
@@ -48,13 +48,16 @@ export class Sandbox {
    */
   reset(image: MemoryImage | undefined, steps: number, executor: CommandExecutor | undefined): LuaVm {
     const { host } = this;
-    if (host.vm.memory.length > RETAINED_MEMORY_BYTES_MAX) host.vm = this.newVm();
     restoreImage(host.vm, image ?? this.baseImage);
     host.vm.setBudget(steps);
     host.executor = executor;
     host.protocol = 2;
     this.environment.reset();
     return host.vm;
+  }
+
+  shrink(): void {
+    if (this.host.vm.memory.length > RETAINED_MEMORY_BYTES_MAX) this.host.vm = this.newVm();
   }
 
   /** Captures the VM's memory as an image that `reset` can restore. */

@@ -11,6 +11,7 @@ import { withBulkLoad } from '../bulk-load/state-machine.js';
 import { usesRedis74Behavior } from '../commands/core/feature-levels.js';
 import { createStateMachine } from '../commands/core/state-machine.js';
 import { redisVersion } from '../commands/server/connection.js';
+import type { MemoryTree } from '../runtime/memory/tree.js';
 import { withSearch } from '../search/state-machine.js';
 import { LuaEngine } from './lua-engine.js';
 import { ScriptRunner } from './runner.js';
@@ -34,6 +35,12 @@ const legacyEngine = new LuaEngine(legacyRunner);
 export const stateMachine = withBulkLoad(
   withSearch(createStateMachine((ctx) => (usesRedis74Behavior(ctx) ? engine : legacyEngine))),
 );
+
+/** Must be called before the first script runs. */
+export function chargeScriptsTo(memory: MemoryTree): void {
+  runner.memory = memory;
+  legacyRunner.memory = memory;
+}
 
 /** Returns the memory used by the VMs. Each VM is created when it first runs a script. */
 export const scriptMemoryBytes = (): number => runner.memoryBytes + legacyRunner.memoryBytes;

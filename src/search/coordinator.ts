@@ -5,9 +5,11 @@
  * interrupted, so every read carries the signature of the catalog for which it was planned. If a slot disagrees, the
  * coordinator reads the first slot's catalog again, completes the copying, and retries.
  */
+
 import { type Args, CommandError } from '../commands/core/command-spec.js';
 import type { Reply } from '../resp/reply.js';
 import { type Env, pause } from '../runtime/env.js';
+import { Reservation } from '../runtime/memory/account.js';
 import { maxOf } from '../util/lists.js';
 import { quote } from './arguments.js';
 import { type Catalog, findIndex, signatureOf } from './index/catalog.js';
@@ -27,6 +29,8 @@ import { parseQuery } from './query/parser.js';
 import type { Query } from './query/syntax.js';
 
 const ATTEMPTS_MAX = 20;
+/** The approximate size of the objects that represent a hit, from its arrival to the reply. */
+const HIT_BYTES = 600;
 const RETRY_PAUSE_MS = 10;
 
 /** The node services that a search command uses, for one client and its selected table. */
@@ -55,13 +59,18 @@ export function unknownIndex(name: string): CommandError {
 }
 
 export class Coordinator {
+  /** The memory of the command's results. `SearchService` releases it. */
+  readonly memory: Reservation;
+
   /** `catalogs` is the node's cache of catalogs, by table id. */
   constructor(
     readonly table: SearchTable,
     private readonly catalogs: Map<number, Catalog>,
     /** The client's command. Absent for the node's own requests, to which no ACL rules apply. */
     private readonly command?: Args,
-  ) {}
+  ) {
+    this.memory = new Reservation(table.env.memory.queries);
+  }
 
   async readCatalog(): Promise<Catalog> {
     const [catalog] = await this.send<Catalog>('search', 'first', { kind: 'catalog' });
@@ -132,6 +141,7 @@ export class Coordinator {
     });
     const [{ sortBy, limit }, { knn, distanceNames }] = [request!, query!];
     let hits = results.flatMap((result) => result.hits);
+    this.memory.grow(hits.length * HIT_BYTES);
     let total = results.reduce((sum, result) => sum + result.total, 0);
     if (knn !== undefined) {
       hits = hits.sort(byKnnDistance).slice(0, knn.k);
@@ -180,8 +190,10 @@ export class Coordinator {
   ): Promise<readonly Value[]> {
     const replies = await this.table.send(kind, to, encodeMessage(message));
     return replies.map((reply) => {
-      if (reply.kind === 'bulk' || reply.kind === 'latin1') return fromReply<Value>(reply);
+      if (reply.kind !== 'bulk' && reply.kind !== 'latin1')
       throw new CommandError(reply.kind === 'error' ? reply.text : 'ERR unexpected reply from a slot');
+      if (message.kind === 'query') this.memory.grow((reply.kind === 'bulk' ? reply.bytes : reply.text).length);
+      return fromReply<Value>(reply);
     });
   }
 }

@@ -4,6 +4,7 @@ import { type Args, CommandError } from '../commands/core/command-spec.js';
 import type { Request } from '../commands/core/command-table.js';
 import type { SearchCommandName } from '../commands/search/search-commands.js';
 import type { Reply } from '../resp/reply.js';
+import { OutOfMemory } from '../runtime/memory/account.js';
 import { toLatin1 } from '../util/bytes.js';
 import { aggregate, cursor, tagValues } from './aggregate/commands.js';
 import { Cursors } from './aggregate/cursors.js';
@@ -51,11 +52,21 @@ export class SearchService {
     'ft.tagvals': tagValues,
   };
 
+  private async execute(table: SearchTable, name: SearchCommandName, args: Args): Promise<Reply> {
+    const coordinator = new Coordinator(table, this.catalogs, args);
+    try {
+      return await this.handlers[name](coordinator, new ArgumentReader(args));
+    } catch (error) {
+      throw error instanceof OutOfMemory ? new CommandError(error.message) : error;
+    } finally {
+      coordinator.memory.release();
+    }
+  }
+
   open(table: SearchTable): TableSearch {
     const coordinator = new Coordinator(table, this.catalogs);
     return {
-      execute: async (name, args) =>
-        this.handlers[name](new Coordinator(table, this.catalogs, args), new ArgumentReader(args)),
+      execute: (name, args) => this.execute(table, name, args),
       waitForBackfill: (name) => waitForBackfill(coordinator, toLatin1(name), TIMEOUT_MS_MAX),
       indexedKeys: async (requests) => {
         const { indexes } = await coordinator.readCatalog();

@@ -1,6 +1,8 @@
 /** Adds secondary indexes to the state machine that slots run, and answers the reads of search commands. */
+
 import { CommandError } from '../commands/core/command-spec.js';
 import type { Reply } from '../resp/reply.js';
+import { OutOfMemory } from '../runtime/memory/account.js';
 import { INDEX_RECORD, type IndexReader, type IndexTask } from '../slot/model/secondary-index.js';
 import type { StateMachine } from '../slot/model/state-machine.js';
 import { PageFault, type View } from '../slot/model/txn.js';
@@ -66,7 +68,7 @@ async function runRead(
     const backfilledKeys = isIncomplete ? record.backfill!.done : undefined;
     return { result: { documents, failures, words, keys, backfilledKeys } satisfies SlotInfo };
   } catch (error) {
-    if (error instanceof CommandError) return { error: error.message };
+    if (error instanceof CommandError || error instanceof OutOfMemory) return { error: error.message };
     throw error;
   }
 }

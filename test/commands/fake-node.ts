@@ -23,6 +23,7 @@ import { SlotCosts } from '../../src/node/stats/slot-costs.js';
 import { SlowLog } from '../../src/node/stats/slow-log.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { EMPTY_ARRAY, error, NULL, OK, type Reply } from '../../src/resp/reply.js';
+import { MemoryAccount } from '../../src/runtime/memory/account.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 const NAMES = [1, 2, 3].map((nodeId) => String(nodeId).repeat(40));
@@ -128,6 +129,7 @@ export class FakeSession implements Session {
   readonly transaction = new Transaction(
     () => true,
     () => 0,
+    new MemoryAccount('transactions'),
   );
   /** Runs an empty transaction, because this fake cannot queue commands. */
   readonly runTransaction = async (): Promise<Reply> => {

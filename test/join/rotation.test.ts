@@ -2,6 +2,7 @@
  * Long-running processes pick up new certificates, tokens and passwords from their files, for years and
  * whatever the clock does.
  */
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
@@ -17,6 +18,7 @@ import { RespClient } from '../../src/import-export/client/resp-client.js';
 import { type CertificateAndKey, createCa, issueCertificate } from '../../src/join/certificate-authority.js';
 import { renewCertificate, startCertificateRenewal } from '../../src/join/certificate-renewal.js';
 import { watchClientTls } from '../../src/node/clients/auth/tls.js';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { OK } from '../../src/resp/reply.js';
 import { RespServer, type RespServerOptions } from '../../src/resp/server.js';
@@ -80,6 +82,7 @@ function isValidAt(pem: string | Buffer, timeMs: number): boolean {
 
 async function startRespServer(t: TestContext, options: Partial<RespServerOptions>): Promise<RespServer> {
   const server = new RespServer({
+    memory: new ClientMemory(realEnv),
     ...{ host: '127.0.0.1', port: 0, maxClients: 10, limits: DEFAULT_CONNECTION_LIMITS, env: realEnv },
     nextConnectionId: () => 1,
     open: () => ({ execute: () => 'resume', closed: () => {} }),

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memoryPercent, v8Flags } from '../../src/cli/start/child-processes.js';
 import { dirtyBytesLimit, MIB, nodeConfigSchema } from '../../src/node/config/config.js';
-import { memoryDefaults, queueBytesMax } from '../../src/node/config/memory-defaults.js';
+import { memoryDefaults, peerStreamBytesMax } from '../../src/node/config/memory-defaults.js';
 import {
   heapShortfallBytes,
   openTablesMax,
@@ -50,8 +50,8 @@ test('a large machine keeps the documented defaults', () => {
   const limits = { totalBytes: 16_384 * MIB, heapBytes: 4096 * MIB };
   for (const [key, bound] of Object.entries(memoryDefaults(limits)))
     assert.ok(bound >= Number(LARGEST[key as keyof typeof LARGEST]), key);
-  assert.deepEqual(transportLimits(queueBytesMax(limits.totalBytes).peerStream), defaultLimits);
-  assert.equal(transportLimits(queueBytesMax(512 * MIB).peerStream).unsentBytesMax.sync, 32 * MIB);
+  assert.deepEqual(transportLimits(peerStreamBytesMax(limits.totalBytes)), defaultLimits);
+  assert.equal(transportLimits(peerStreamBytesMax(512 * MIB)).unsentBytesMax.sync, 32 * MIB);
 });
 
 test("memory-percent lowers the defaults, and never the operator's own values", () => {

@@ -2,9 +2,11 @@
  * Tests the queue of requests from other nodes. It keeps each session's order, and large unread replies do
  * not block other sessions' writes.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PeerRequests } from '../../src/node/routing/peer-requests.js';
+import { MemoryAccount } from '../../src/runtime/memory/account.js';
 
 const PEER = 2;
 const MESSAGE_BYTES = 100_000;
@@ -29,7 +31,7 @@ class PeerHarness {
       this.budget--;
     },
     () => this.canSend,
-    10 * MESSAGE_BYTES,
+    new MemoryAccount('peer-requests', undefined, 10 * MESSAGE_BYTES),
   );
 
   /** Submits reads or writes, each given as "session name". */

@@ -1,9 +1,11 @@
 /** Tests the store of replies to forwarded writes: its low-water marks, its memory limit and its evictions. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { RetainedReplies } from '../../src/node/replicas/retained-replies.js';
 import { bulk } from '../../src/resp/reply.js';
+import { MemoryAccount } from '../../src/runtime/memory/account.js';
 
 const AT = { index: 5, term: 1 };
 const LIMIT = 16_000;
@@ -13,7 +15,7 @@ function add(store: RetainedReplies, origin: number, sequence: number, lowWater:
 }
 
 test("a reply is dropped when its own origin's low-water mark passes it", () => {
-  const store = new RetainedReplies(LIMIT);
+  const store = new RetainedReplies(LIMIT, new MemoryAccount('retained'));
   for (const origin of [1, 2]) for (const sequence of [1, 2, 3]) add(store, origin, sequence, 1);
   add(store, 1, 4, 3);
   assert.deepEqual([...store.find(1, [1, 2, 3, 4]).keys()], [3, 4]);
@@ -22,7 +24,7 @@ test("a reply is dropped when its own origin's low-water mark passes it", () => 
 });
 
 test('a reply that is too large leaves a marker, and evicts nothing', () => {
-  const store = new RetainedReplies(LIMIT);
+  const store = new RetainedReplies(LIMIT, new MemoryAccount('retained'));
   add(store, 1, 1, 1);
   add(store, 1, 2, 1, LIMIT);
   assert.deepEqual(
@@ -32,7 +34,7 @@ test('a reply that is too large leaves a marker, and evicts nothing', () => {
 });
 
 test('large replies are given up before any small one is evicted', () => {
-  const store = new RetainedReplies(LIMIT);
+  const store = new RetainedReplies(LIMIT, new MemoryAccount('retained'));
   for (let sequence = 1; sequence <= 40; sequence++) add(store, 1, sequence, 1, sequence % 2 ? 1 : 1500);
   assert.equal(store.evictedUpTo(1), 0);
   assert.deepEqual(
@@ -42,7 +44,7 @@ test('large replies are given up before any small one is evicted', () => {
 });
 
 test('an origin whose low-water mark is stuck does not evict the replies of others', () => {
-  const store = new RetainedReplies(LIMIT);
+  const store = new RetainedReplies(LIMIT, new MemoryAccount('retained'));
   add(store, 1, 1, 1);
   for (let sequence = 1; sequence <= 1000; sequence++) add(store, 2, sequence, 1, 100);
   assert.equal(store.find(1, [1]).size, 1);
@@ -58,7 +60,7 @@ test('the store stays within its limit, and every write that may be asked about 
   });
   fc.assert(
     fc.property(fc.array(write, { maxLength: 200, size: 'max' }), (writes) => {
-      const store = new RetainedReplies(LIMIT);
+      const store = new RetainedReplies(LIMIT, new MemoryAccount('retained'));
       const marks = [0, 0, 0];
       for (const { origin, sequence, lag, bytes } of writes) {
         marks[origin] = Math.max(marks[origin]!, sequence - lag);

@@ -1,4 +1,5 @@
 /** Tests the commands of the Sentinel port, and the disconnection of the clients of an isolated node. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { commandRegistry } from '../../src/commands/core/command-table.js';
@@ -7,9 +8,11 @@ import { MasterLocator } from '../../src/node/clients/sentinel/master-locator.js
 import { SentinelPort } from '../../src/node/clients/sentinel/sentinel-port.js';
 import { SentinelSession } from '../../src/node/clients/sentinel/sentinel-session.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import { Connection } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { FakeStream } from '../resp/fake-stream.js';
 import { Client, SessionHarness, table } from './session-harness.js';
 
@@ -31,6 +34,7 @@ function connect(
     localAddress: '',
     limits: DEFAULT_CONNECTION_LIMITS,
     scheduler,
+    memory: new ClientMemory(realEnv),
   };
   const stream = new FakeStream();
   const connection = new Connection(stream, options, (one) => new SentinelSession(port, one));

@@ -2,6 +2,7 @@
  * Test harness for one node's client sessions without sockets. Real connections and sessions are fed with
  * bytes, and the data is held in fake slots.
  */
+
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
@@ -20,12 +21,14 @@ import type { Payload } from '../../src/node/routing/payload.js';
 import { SessionQueue } from '../../src/node/routing/session-queue.js';
 import type { ProcessStats } from '../../src/node/stats/process-stats.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import { Connection } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import type { ReplyCallback } from '../../src/resp/handler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { FakeStream } from '../resp/fake-stream.js';
 import { type LocalCall, RouterHarness, SELF } from './router-harness.js';
@@ -202,6 +205,7 @@ export class SessionHarness {
       localAddress: '127.0.0.1:9221',
       limits: DEFAULT_CONNECTION_LIMITS,
       scheduler,
+      memory: new ClientMemory(realEnv),
     };
     let session!: ClientSession;
     const connection = new Connection(stream, options, (one) => {

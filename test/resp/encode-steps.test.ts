@@ -2,15 +2,18 @@
  * Tests incremental encoding of large replies. It must produce the same bytes, avoid copying large strings,
  * and not delay other clients.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import { Connection } from '../../src/resp/connection.js';
 import { type Dialect, encodeIncrementally } from '../../src/resp/encoder.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { array, bulk, integer, map, pairs, type Reply, simple } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { encoded } from './chunking.js';
 import { FakeStream } from './fake-stream.js';
 
@@ -113,6 +116,7 @@ function clientOf(scheduler: FairScheduler, reply: Reply): FakeStream {
     ...{ id: 1, remoteAddress: 'a:1', localAddress: 'b:2' },
     limits: DEFAULT_CONNECTION_LIMITS,
     scheduler,
+    memory: new ClientMemory(realEnv),
   };
   const connection = new Connection(stream, options, () => ({
     execute: (_argv, respond) => {

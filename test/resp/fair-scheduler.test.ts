@@ -1,10 +1,13 @@
 /** Tests that the work of one event loop iteration is limited, and shared fairly among all clients. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import { Connection, type RequestHandler } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { OK } from '../../src/resp/reply.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { FakeStream } from './fake-stream.js';
 
 const CLIENTS = 10;
@@ -41,6 +44,7 @@ function clients(requestsMax = REQUESTS_PER_ITERATION): Clients {
       localAddress: 'b:2',
       limits: DEFAULT_CONNECTION_LIMITS,
       scheduler,
+      memory: new ClientMemory(realEnv),
     };
     return new Connection(new FakeStream(), options, () => handler);
   });
@@ -118,7 +122,14 @@ test('a delayed reply is sent at the end of its callback, and unblocks the next 
     closed: () => {},
   };
   const limits = { ...DEFAULT_CONNECTION_LIMITS, requestsInFlightMax: 2 };
-  const options = { id: 1, remoteAddress: 'a:1', localAddress: 'b:2', limits, scheduler };
+  const options = {
+    id: 1,
+    remoteAddress: 'a:1',
+    localAddress: 'b:2',
+    limits,
+    scheduler,
+    memory: new ClientMemory(realEnv),
+  };
   const connection = new Connection(stream, options, () => handler);
   const end = (queue: (() => void)[]): void => {
     for (const run of queue.splice(0)) run();

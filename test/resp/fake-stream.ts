@@ -2,7 +2,9 @@
  * Test harness for a `Connection`: a fake `ByteStream`, a handler that replies when the test tells it to, and
  * a manually driven event loop.
  */
+
 import type { ByteStream } from '../../src/resp/byte-stream.js';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import type { RequestHandler } from '../../src/resp/connection.js';
 import { Connection } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
@@ -10,6 +12,7 @@ import type { ReplyCallback } from '../../src/resp/handler.js';
 import type { ConnectionLimits } from '../../src/resp/limits.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk } from '../../src/resp/reply.js';
+import { realEnv } from '../../testkit/real-env.js';
 
 export class FakeStream implements ByteStream {
   readonly writes: Buffer[] = [];
@@ -115,6 +118,7 @@ export function createHarness(
       remoteAddress: '127.0.0.1:50000',
       localAddress: '127.0.0.1:9221',
       limits: { ...DEFAULT_CONNECTION_LIMITS, ...limits },
+      memory: new ClientMemory(realEnv),
       scheduler: new FairScheduler((run) => void deferred.push(run)),
       onOutputLimit: (_connection, reason) => void disconnectReasons.push(reason),
     },

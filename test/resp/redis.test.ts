@@ -1,6 +1,8 @@
 /** Sends malformed and unusual input to a real Redis and to Talus. The replies must be identical. */
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk, error } from '../../src/resp/reply.js';
 import { RespServer } from '../../src/resp/server.js';
@@ -58,6 +60,7 @@ const UNAUTHENTICATED_INPUTS: readonly string[] = [
 async function startTalus(t: TestContext, authenticated: boolean): Promise<number> {
   let ids = 0;
   const server = new RespServer({
+    memory: new ClientMemory(realEnv),
     host: '127.0.0.1',
     port: 0,
     maxClients: 100,

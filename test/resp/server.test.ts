@@ -1,9 +1,11 @@
 /** Tests the RESP server on real loopback sockets. */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import tls from 'node:tls';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import type { Connection, RequestHandler } from '../../src/resp/connection.js';
 import { type ConnectionLimits, DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk, OK, type Reply, simple } from '../../src/resp/reply.js';
@@ -55,6 +57,7 @@ async function start(
   const closeEvents = { count: 0 };
   let connections = 0;
   const server = new RespServer({
+    memory: new ClientMemory(realEnv),
     host: '127.0.0.1',
     port: 0,
     maxClients: 100,

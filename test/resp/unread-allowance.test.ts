@@ -1,12 +1,14 @@
 /** Tests the limits on unread reply bytes, per client and for all clients together. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { UnreadAllowance, UnreadBudget } from '../../src/resp/unread-allowance.js';
+import { UnreadAllowance } from '../../src/resp/unread-allowance.js';
+import { MemoryAccount } from '../../src/runtime/memory/account.js';
 
 const limits = { replyBytesSoft: 1_000, replyBytesMax: 10_000 };
 
 test('a client that finds the shared budget exhausted waits once more, and gets what another releases', () => {
-  const budget = new UnreadBudget(10_000);
+  const budget = new MemoryAccount('replies', undefined, 10_000);
   const [first, second] = [new UnreadAllowance(limits, budget), new UnreadAllowance(limits, budget)];
   while (first.allowedBytes < limits.replyBytesMax) assert.ok(first.grow());
   const { stallTimeoutMs } = second;
@@ -19,9 +21,9 @@ test('a client that finds the shared budget exhausted waits once more, and gets 
 });
 
 test('grow fails after a fruitless wait, or at the per-client limit', () => {
-  const allowance = new UnreadAllowance(limits, new UnreadBudget(0));
+  const allowance = new UnreadAllowance(limits, new MemoryAccount('replies', undefined, 0));
   assert.deepEqual([allowance.grow(), allowance.grow()], [true, false]);
-  const unlimited = new UnreadAllowance(limits, new UnreadBudget());
+  const unlimited = new UnreadAllowance(limits, new MemoryAccount('replies'));
   while (unlimited.allowedBytes < limits.replyBytesMax) assert.ok(unlimited.grow());
   assert.equal(unlimited.grow(), false);
 });

@@ -1,8 +1,10 @@
 /** Tests the batching, ordering and limits of a stream's send queue, using a fake stream. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Frames } from '../../src/rpc/transport/frames.js';
 import { StreamWriter } from '../../src/rpc/transport/stream-writer.js';
+import { MemoryAccount } from '../../src/runtime/memory/account.js';
 
 function createWriter(messageBytesMax: number, unsentBytesMax: number, bulkBytesMax = unsentBytesMax) {
   const scheduled: (() => void)[] = [];
@@ -10,6 +12,7 @@ function createWriter(messageBytesMax: number, unsentBytesMax: number, bulkBytes
   const callbacks: ((error?: Error) => void)[] = [];
   const stats = { messages: 0, frames: 0, bytes: 0 };
   const writer = new StreamWriter({
+    account: new MemoryAccount('send-queues'),
     scheduleFlush: (run) => void scheduled.push(run),
     sink: {
       write: (frames: Frames, callback) => {

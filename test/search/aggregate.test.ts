@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
 import { type Env, silentLog } from '../../src/runtime/env.js';
+import { Reservation } from '../../src/runtime/memory/account.js';
 import { MemoryTree } from '../../src/runtime/memory/tree.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
@@ -46,7 +47,10 @@ function manualEnv(): Env & { nowMs: number; yields: number; readonly timers: Se
 
 function evaluate(text: string): Value {
   const row = new Map<string, Value>(Object.entries({ n: 7, s: 'Hello, world' }));
-  return compileExpression(text, [['p', '3']]).evaluate(row, new Budget(manualEnv(), 1000));
+  return compileExpression(text, [['p', '3']]).evaluate(
+    row,
+    new Budget(manualEnv(), 1000, new Reservation(manualEnv().memory.queries)),
+  );
 }
 
 test('expressions follow operator precedence and call functions', () => {
@@ -97,12 +101,15 @@ test('the calendar agrees with Date', () => {
 
 test('a long stage yields, and stops at the limits of time and memory', async () => {
   const env = manualEnv();
-  const budget = new Budget(env, 100);
+  const budget = new Budget(env, 100, new Reservation(env.memory.queries));
   const numbers = Array.from({ length: 5000 }, () => env.random.float());
   const ascending = (a: number, b: number): number => a - b;
   assert.deepEqual(await budget.sort(numbers, ascending, 700), numbers.toSorted(ascending).slice(0, 700));
   assert.ok(env.yields > 10);
   assert.throws(() => budget.allocate(2 ** 28 + 1), /more than 256 MiB/);
+  env.memory.queries.limitBytes = 2 ** 20;
+  budget.allocate(2 ** 20);
+  assert.throws(() => budget.allocate(1), /OOM .* queries/);
   env.nowMs = 101;
   await assert.rejects(budget.sort(numbers, ascending), /Timeout/);
 });
@@ -117,7 +124,7 @@ test('too many matches are rejected before they are fetched', async () => {
   const fetching = fetchDocuments(
     { query } as unknown as Coordinator,
     'i',
-    new Budget(manualEnv(), 100),
+    new Budget(manualEnv(), 100, new Reservation(manualEnv().memory.queries)),
     plan,
   );
   await assert.rejects(fetching, /the maximum is 250000/);
@@ -134,11 +141,13 @@ test('cursors belong to a user, table and index, are limited, and expire', () =>
   assert.equal(cursors.delete({ ...client, tableId: 2 }, 1, cursorId), false);
   assert.equal(cursors.read(client, 2, cursorId), undefined);
   assert.equal(cursors.read(client, 1, cursorId)?.cursorId, cursorId);
-  assert.throws(() => cursors.open(client, { ...content, bytes: 2 ** 28 }), /more than 256 MiB/);
+  env.memory.cursors.limitBytes = 2 ** 28;
+  assert.throws(() => cursors.open(client, { ...content, bytes: 2 ** 28 }), /OOM .* cursors/);
   for (let count = 1; count < 128; count++) cursors.open(client, content);
   assert.throws(() => cursors.open(client, content), /Too many cursors/);
   assert.notEqual(cursors.open({ ...client, user: 'b' }, content).cursorId, 0);
   for (const expire of env.timers) expire();
+  assert.equal(env.memory.cursors.usedBytes, 0);
   assert.equal(cursors.read(client, 1, cursorId), undefined);
   assert.notEqual(cursors.open(client, content).cursorId, 0);
 });

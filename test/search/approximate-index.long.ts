@@ -1,9 +1,11 @@
 /** Compares approximate KNN with an exact search, on postings that are kept in memory. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Reservation } from '../../src/runtime/memory/account.js';
+import { MemoryTree } from '../../src/runtime/memory/tree.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { ApproximateIndex, VECTORS_MIN } from '../../src/search/ann/approximate-index.js';
-import { MemoryBudget } from '../../src/search/ann/memory-budget.js';
 import type { IndexDefinition, VectorField } from '../../src/search/index/definition.js';
 import { termOf } from '../../src/search/index/terms.js';
 import { encodeVector } from '../../src/search/index/vectors.js';
@@ -24,6 +26,8 @@ const K = 10;
 class TestSlot implements IndexReader {
   readonly derived = new Map<string, DerivedIndex>();
   readonly changedKeys = new Set<string>();
+  readonly memory = new MemoryTree();
+  readonly reservation = new Reservation(this.memory.queries);
   rowPrefix = '';
   readonly random = seededRandom(1);
   readonly index: IndexDefinition;
@@ -80,8 +84,8 @@ class TestSlot implements IndexReader {
       index.onChange({ row, before: undefined, after, isRewrite: true });
   }
 
-  async build(budget?: MemoryBudget): Promise<ApproximateIndex> {
-    const approximate = ApproximateIndex.of(this, this.index, 0, budget);
+  async build(): Promise<ApproximateIndex> {
+    const approximate = ApproximateIndex.of(this, this.index, 0);
     await approximate.building;
     return approximate;
   }
@@ -177,9 +181,9 @@ test('writes during and after the build are seen at once, also for keys with sev
 });
 
 test('the index is built when the slot has grown, and rebuilt when the data has drifted', async () => {
-  const budget = new MemoryBudget(2 ** 30);
   const slot = new TestSlot('L2', 100);
-  assert.equal((await slot.build(budget)).size, 0);
+  const budget = slot.memory.vectorIndexes;
+  assert.equal((await slot.build()).size, 0);
   for (let n = 100; n < KEYS; n++) slot.write(`k${n}`, slot.vector());
   assert.equal((await slot.build()).size, KEYS);
   const { usedBytes } = budget;
@@ -190,11 +194,12 @@ test('the index is built when the slot has grown, and rebuilt when the data has 
 });
 
 test('the search is exact while the memory budget is exhausted', async () => {
-  const budget = new MemoryBudget(4_000_000);
-  const other = budget.reserve(budget);
-  other.grow(3_000_000);
   const slot = new TestSlot('L2');
-  await slot.build(budget);
+  const budget = slot.memory.vectorIndexes;
+  budget.limitBytes = 4_000_000;
+  const other = new Reservation(budget);
+  other.grow(3_000_000);
+  await slot.build();
   assert.equal(budget.usedBytes, 3_000_000);
   assert.equal((await slot.search(slot.vector())).measured, KEYS);
   other.release();

@@ -8,6 +8,7 @@
  */
 
 import type { ByteStream } from '../../src/resp/byte-stream.js';
+import { ClientMemory } from '../../src/resp/client-memory.js';
 import { Connection, type ConnectionOptions, type RequestHandler } from '../../src/resp/connection.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
@@ -120,6 +121,7 @@ export class ClientConnection implements ByteStream {
       remoteAddress,
       localAddress,
       limits,
+      memory: new ClientMemory(proc),
       scheduler: new FairScheduler((run) => proc.defer(run)),
     };
     this.server = new Connection(this, options, (connection) => this.options.open(connection));

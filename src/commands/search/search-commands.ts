@@ -43,6 +43,12 @@ export const searchCommands = COMMANDS.map(
   }),
 );
 
+/** Returns whether the command is a query that leaves no cursor behind. */
+export function isRepeatableQuery({ name }: LocalCommand, args: Args): boolean {
+  if (name === 'ft.aggregate') return !args.some((arg) => isKeyword(arg, 'withcursor'));
+  return name === 'ft.search' || name === 'ft.tagvals';
+}
+
 function orderingOf(name: SearchCommandName, args: Args): Ordering {
   const has = (keyword: string): boolean => args.some((arg, at) => at > 1 && isKeyword(arg, keyword));
   switch (name) {

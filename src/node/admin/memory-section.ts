@@ -51,6 +51,13 @@ export function memorySection(
     ['mem_fragmentation_ratio', '1.00'],
     ['mem_clients_normal', String(clients.bufferBytes)],
     ['mem_allocator', 'v8'],
+    ...(node?.router.env.memory.list() ?? []).map(
+      ({ name, usedBytes: used, peakBytes: peak, limitBytes, rejections }) =>
+        [
+          `mem_account_${name.replaceAll('-', '_')}`,
+          `used=${used},peak=${peak},limit=${limitBytes},rejections=${rejections}`,
+        ] as const,
+    ),
   ];
 }
 

@@ -12,6 +12,7 @@ import { addJobMetrics } from '../stats/job-stats.js';
 import type { ProcessStats } from '../stats/process-stats.js';
 import { engineStats, keysRead } from '../stats/storage-stats.js';
 import { addMaintenanceMetrics, type MaintenanceSources } from './maintenance-metrics.js';
+import { registerMemoryMetrics } from './memory-metrics.js';
 
 const LOOP_SAMPLE_MS = 20;
 
@@ -54,6 +55,7 @@ export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: Maint
   healthMetrics(metric, node);
   clockMetrics(metric, node);
   poolMetrics(metric, node);
+  registerMemoryMetrics(registry, node.router.env.memory);
   registerLimitMetrics(registry, node);
   metric('requests_outstanding', 'Number of accepted requests that are awaiting a reply', () =>
     sum((slot) => slot.requests.outstanding),

@@ -2,9 +2,11 @@
  * Makes the copy of a slot's state resumable, because a slot can hold gigabytes. When a stream breaks, the node keeps
  * its view open for a while. A view cannot be read twice, so the node also keeps the chunks that were in flight.
  */
+
 import type { SnapshotPart, SnapshotRead } from '../../cluster/log-copies.js';
 import { NotReadable } from '../../rpc/services/backup-service.js';
 import type { Env, Timer } from '../../runtime/env.js';
+import { Reservation } from '../../runtime/memory/account.js';
 
 /** Covers the pack that a backup is assembling, and the buffers of the connection. */
 const RECENT_BYTES_MAX = 24 * 1024 * 1024;
@@ -27,6 +29,7 @@ class Transfer {
   constructor(
     readonly header: SnapshotPart,
     readonly parts: Parts,
+    readonly memory: Reservation,
   ) {}
 
   has(offset: number): boolean {
@@ -54,6 +57,7 @@ class Transfer {
     this.endOffset += value.rows!.length;
     while (this.endOffset - this.startOffset > RECENT_BYTES_MAX)
       this.startOffset += this.recent.shift()!.length;
+    this.memory.resize(this.endOffset - this.startOffset);
     this.reading = undefined;
     return true;
   }
@@ -64,7 +68,7 @@ export class SnapshotTransfers {
 
   /** `open` yields a header, and then rows. */
   constructor(
-    private readonly env: Pick<Env, 'after'>,
+    private readonly env: Pick<Env, 'after' | 'memory'>,
     private readonly open: (groupId: number) => Parts,
     private readonly interruptedMsMax = INTERRUPTED_MS_MAX,
   ) {}
@@ -101,7 +105,7 @@ export class SnapshotTransfers {
     const parts = this.open(groupId);
     const { done, value } = await parts.next();
     if (done) throw new NotReadable('elsewhere', 'the slot has no checkpoint yet');
-    const transfer = new Transfer(value, parts);
+    const transfer = new Transfer(value, parts, new Reservation(this.env.memory.snapshots));
     transfer.reader = this;
     this.transfers.set(transferId, transfer);
     return transfer;
@@ -116,6 +120,9 @@ export class SnapshotTransfers {
     const transfer = this.transfers.get(transferId);
     this.transfers.delete(transferId);
     transfer?.expiry?.cancel();
-    transfer?.parts.return().catch(() => {});
+    transfer?.parts
+      .return()
+      .catch(() => {})
+      .then(() => transfer.memory.release());
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Runs reads whose replies may be large, such as LRANGE or HGETALL, so that many such replies do not exhaust
- * the node's memory. Identical concurrent reads share one execution (resp/reply-sharing.ts), and all such
- * reads wait while the server has too many unsent reply bytes (resp/reply-throttle.ts).
+ * the node's memory. Identical concurrent reads share one execution (resp/reply-sharing.ts), and a read
+ * whose reply does not fit is repeated later (resp/reply-admission.ts).
  */
 import type { Request } from '../../commands/core/command-table.js';
 import type { Connection } from '../../resp/connection.js';
@@ -23,23 +23,19 @@ export interface ReadingClient {
 }
 
 /**
- * Runs a read, delays it, or attaches it to an identical read. Returns undefined if the session should run
+ * Runs a read, or attaches it to an identical read. Returns undefined if the session should run
  * the request as usual. Otherwise this function has taken over the request, and returns whether the
  * connection may start its next request now (`'resume'`) or only after the reply (`'hold'`).
- *
- * `admit` returns true if the read may run now. If it returns false, the throttle runs the read later.
  */
 export function runLargeRead(
   client: ReadingClient,
   request: Request,
   respond: ReplyCallback,
 ): 'resume' | 'hold' | undefined {
-  const { replyThrottle, replySharing } = client.connection;
-  const admit = (done: ReplyCallback): boolean => replyThrottle.admit(() => client.runOnSlots(request, done));
+  const { replySharing } = client.connection;
   const id = sharingKey(client, request);
-  if (id === undefined || replySharing === undefined) return admit(respond) ? undefined : 'hold';
-  const run = (done: ReplyCallback): 'resume' | 'hold' =>
-    admit(done) ? client.runOnSlots(request, done) : 'hold';
+  if (id === undefined || replySharing === undefined) return undefined;
+  const run = (done: ReplyCallback): 'resume' | 'hold' => client.runOnSlots(request, done);
   if (!replySharing.mustWait(id)) return run(replySharing.track(id, respond));
   // The shared execution may run in another client's session, where it would not be ordered after this
   // client's earlier writes.

@@ -219,7 +219,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   {
     name: 'largeRead',
     while: 'always, for reads whose replies may be large',
-    effect: 'waits while too many replies are unread, or shares the reply of an identical read',
+    effect: 'shares the reply of an identical read',
     kind: 'executes',
     isActive: always,
     appliesTo: (spec) => isRead(spec) && !spec.flags.includes('fast'),

@@ -16,8 +16,8 @@ import {
   type CommandSpec,
   type LocalCommand,
 } from '../../commands/core/command-spec.js';
-import { isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
-import type { SearchCommandName } from '../../commands/search/search-commands.js';
+import { isRead, isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
+import { isRepeatableQuery, type SearchCommandName } from '../../commands/search/search-commands.js';
 import { runLocal } from '../../commands/server/local.js';
 import type {
   NodeView,
@@ -30,6 +30,7 @@ import type { Connection, RequestHandler } from '../../resp/connection.js';
 import type { Protocol } from '../../resp/encoder.js';
 import type { ReplyCallback } from '../../resp/handler.js';
 import { OK, type Reply } from '../../resp/reply.js';
+import type { Repeat } from '../../resp/reply-admission.js';
 import { isLoopback } from '../../rpc/security/credentials.js';
 import type { TableSearch } from '../../search/service.js';
 import { tableLimitView } from '../limits/table-limit-view.js';
@@ -94,6 +95,7 @@ export class ClientSession implements Session, RequestHandler {
     this.transaction = new Transaction(
       () => this.slots.allowsCrossSlot,
       () => deps.topology().layout,
+      connection.memory.transactions,
     );
     this.lastRequestAtMs = this.connectedAtMs;
     const onPermissionsChanged = (): void => {
@@ -103,6 +105,7 @@ export class ClientSession implements Session, RequestHandler {
     this.pubsub = new PubSubClient(deps, connection, () => this.queue, this.context);
     onPermissionsChanged();
     deps.view.clients.add(this);
+    connection.findRepeat = (argv) => this.findRepeat(argv);
   }
 
   // --- Request path ----------------------------------------------------------------------------------------
@@ -146,6 +149,18 @@ export class ClientSession implements Session, RequestHandler {
     }
     const flow = this.runOnSlots(request, isCounted ? respond : this.withCallStats(request, respond), true);
     return spec.pausesPipeline ? 'hold' : flow;
+  }
+
+  /** A tracked read is not repeated, because an invalidation may have ended the tracking of its keys. */
+  private findRepeat(argv: Args): Repeat | undefined {
+    const request = resolveCommand(argv);
+    if (request.kind === 'rejected' || this.transaction.isOpen) return undefined;
+    const { spec } = request;
+    if ('local' in spec && isRepeatableQuery(spec, argv))
+      return (respond) => void this.runLocalCommand(spec, argv, respond);
+    if (!isRead(spec) || spec.flags.includes('blocking') || this.pubsub.tracking.state !== undefined)
+      return undefined;
+    return (respond) => void this.runOnSlots(request, respond);
   }
 
   /** The active checks. They are recomputed after a topology change or a call to `invalidateChecks`. */
@@ -273,6 +288,7 @@ export class ClientSession implements Session, RequestHandler {
     this.isClosed = true;
     this.deps.view.clients.remove(this);
     this.blocked.onDisconnect();
+    this.transaction.memory.release();
   }
 
   readonly scriptUser: ScriptUserOf = (spec) => findScriptUser(this.deps, this.context, spec);

@@ -16,6 +16,7 @@ import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { isLocal, type Request } from '../../commands/core/command-table.js';
 import { redactSecrets } from '../../commands/server/secrets.js';
 import { error, OK, type Reply, simple } from '../../resp/reply.js';
+import { type MemoryAccount, Reservation, SMALL_BYTES } from '../../runtime/memory/account.js';
 import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import { invariant } from '../../util/assert.js';
 import { groupBy } from '../../util/group-by.js';
@@ -30,6 +31,7 @@ const ABORTED = error('EXECABORT Transaction discarded because of previous error
 const TOO_LARGE = error('ERR transaction exceeds the maximum size of a log entry');
 /** Approximately the size limit of one log entry. The exact limit is checked when the entry is proposed. */
 const QUEUED_BYTES_MAX = 67_108_864;
+const COMMAND_OVERHEAD_BYTES = 384;
 /**
  * Limits on the commands and arguments of a transaction that are passed to the slow log, which truncates them
  * further.
@@ -68,6 +70,7 @@ export class Transaction {
   /** The table chosen by the last queued SELECT. */
   selected: TableInfo | undefined;
   groupIds = new Set<number | typeof MULTIPLE_SLOTS>();
+  readonly memory: Reservation;
   private bytes = 0;
   private layoutAtMulti = 0;
   /** Set if a command was rejected after MULTI. */
@@ -83,7 +86,10 @@ export class Transaction {
   constructor(
     private readonly allowsCrossSlot: () => boolean,
     private readonly layout: () => number,
-  ) {}
+    account: MemoryAccount,
+  ) {
+    this.memory = new Reservation(account);
+  }
 
   get isOpen(): boolean {
     return this.requests !== undefined;
@@ -158,6 +164,12 @@ export class Transaction {
     if (isOtherSlot && !this.allowsCrossSlot()) return this.abortWith(CROSS_SLOT);
     for (const arg of request.argv) this.bytes += arg.length;
     if (this.bytes > QUEUED_BYTES_MAX) return this.abortWith(TOO_LARGE);
+    const { account, bytes: heldBytes } = this.memory;
+    const neededBytes = this.bytes + this.tables.length * COMMAND_OVERHEAD_BYTES;
+    if (neededBytes > SMALL_BYTES) {
+      if (!account.hasRoom(neededBytes - heldBytes)) return this.abortWith(error(account.reject()));
+      this.memory.resize(neededBytes);
+    }
     if (target !== undefined) this.groupIds.add(target);
     invariant(this.requests !== undefined, 'a command was queued outside a transaction', {
       name: request.spec.name,
@@ -224,6 +236,7 @@ export class Transaction {
     this.selected = undefined;
     this.groupIds = new Set();
     this.bytes = 0;
+    this.memory.release();
     this.isAborted = false;
     this.unwatch();
   }

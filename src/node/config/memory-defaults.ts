@@ -55,16 +55,14 @@ export function memoryDefaults(limits: MemoryLimits, percent?: number) {
   };
 }
 
-/** Returns size limits for the queues that have no setting. */
-export function queueBytesMax(memoryBytes: number) {
-  return {
-    /** Unsent bytes on one stream to one peer. */
-    peerStream: memoryFraction(memoryBytes, 16),
-    /** Queued requests forwarded by one peer. */
-    peerRequests: memoryFraction(memoryBytes, 8),
-    /** Unread replies of all clients of one port, combined. */
-    unreadReplies: memoryFraction(memoryBytes, 4),
-  };
+/** Returns the limit on the unsent bytes of one stream to one peer. */
+export function peerStreamBytesMax(memoryBytes: number): number {
+  return memoryFraction(memoryBytes, 16);
+}
+
+/** Returns what the memory accounts may hold together. The other half is for garbage and for LevelDB. */
+export function accountedBytesMax(memoryBytes: number): number {
+  return (Math.max(memoryBytes, NODE_BYTES_MIN) - FIXED_BYTES) / 2;
 }
 
 function memoryFraction(memoryBytes: number, divisor: number): number {

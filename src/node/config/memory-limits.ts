@@ -1,11 +1,39 @@
 /**
- * Memory limits for LevelDB, the V8 heap and the transport's queues. Together with the buffer pool's own
- * limit, they keep a node's memory usage close to the size of the pool. The measurements are in
- * docs/reference/performance.md.
+ * The limits of the memory accounts, LevelDB, the V8 heap and the transport's queues (docs/internals/memory.md).
  */
+
 import { defaultLimits, type TransportLimits } from '../../rpc/transport/limits.js';
+import type { MemoryTree } from '../../runtime/memory/tree.js';
+import type { MemoryLimits } from '../../runtime/memory-limit.js';
 import { dirtyBytesLimit, MIB, type NodeConfig } from './config.js';
-import { heapOverheadBytes } from './memory-defaults.js';
+import { accountedBytesMax, heapOverheadBytes, nodeMemoryBytes } from './memory-defaults.js';
+
+/**
+ * Sets the limits of a node's accounts. They add up to more than the node's limit, so that a workload can use what the
+ * others leave. Accounts that consist of JavaScript objects must also fit into the heap.
+ */
+export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: MemoryLimits): void {
+  const { poolBytes, memoryPercent } = config;
+  const totalBytes = Math.max(accountedBytesMax(nodeMemoryBytes(limits, memoryPercent)), 2 * poolBytes);
+  const heapBytes = Math.min(totalBytes, limits.heapBytes);
+  memory.root.limitBytes = totalBytes;
+  memory.pool.limitBytes = poolBytes;
+  memory.writeBuffer.limitBytes = dirtyBytesLimit(config);
+  memory.vectorIndexes.limitBytes = totalBytes / 2;
+  memory.queries.limitBytes = heapBytes / 2;
+  for (const account of [memory.repliesToPeers, memory.repliesFromPeers]) account.limitBytes = totalBytes / 4;
+  for (const account of [memory.replies, memory.transactions]) account.limitBytes = heapBytes / 4;
+  for (const account of [
+    memory.input,
+    memory.subscribers,
+    memory.tracking,
+    memory.cursors,
+    memory.peerRequests,
+  ])
+    account.limitBytes = heapBytes / 6;
+  for (const account of [memory.scriptCache, memory.pubsubBacklog])
+    account.limitBytes = Math.min(account.limitBytes, totalBytes / 16);
+}
 
 /** Memory used by the index and filter of one open LevelDB table file, if its rows are small. */
 const TABLE_MEMORY_BYTES = 128 * 1024;

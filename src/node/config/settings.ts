@@ -59,6 +59,4 @@ export interface RouterSettings {
   readonly requestTimeoutMs: number;
   /** A request whose slot has no leader for this long is rejected with CLUSTERDOWN. */
   readonly noLeaderTimeoutMs: number;
-  /** A lower limit on the queued requests forwarded by one peer, for a node with little memory. */
-  readonly peerRequestBytesMax?: number;
 }

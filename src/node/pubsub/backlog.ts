@@ -17,14 +17,13 @@ import type { Topic } from './topic.js';
 import type { TopicSet } from './topic-set.js';
 import type { BacklogPosition, PubSubFrame } from './wire.js';
 
-const BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 /** The approximate memory of a retained message, apart from its contents. */
 const MESSAGE_OVERHEAD_BYTES = 128;
 /**
  * A peer is sent its position after this many bytes of messages that do not concern it. Otherwise its position
  * would drop out of the backlog, and its next reconnect would look like a loss.
  */
-const SKIPPED_BYTES_MAX = BACKLOG_BYTES_MAX / 16;
+const SKIPPED_BYTES_MAX = 1024 * 1024;
 /** Delay before retrying when a frame could not be sent. */
 const RETRY_MS = 100;
 /** Limits the comparisons of retained messages with a peer's patterns in one iteration of the event loop. */
@@ -52,14 +51,13 @@ interface Reader {
 export class Backlog {
   private readonly messages = new Queue<RetainedMessage>();
   private readonly readers = new Map<NodeId, Reader>();
-  private bytes = 0;
   /** The sequence number and the time of the newest message that is no longer retained. */
   private evictedSeq = 0;
   private evictedAtMs = 0;
   private retryTimer: Timer | undefined;
 
   constructor(
-    private readonly env: Pick<Env, 'after' | 'defer' | 'monotonicMs'>,
+    private readonly env: Pick<Env, 'after' | 'defer' | 'monotonicMs' | 'memory'>,
     private readonly id: number,
     private readonly send: (to: NodeId, frame: PubSubFrame) => boolean,
   ) {}
@@ -68,13 +66,14 @@ export class Backlog {
   append(topic: Topic, frame: Buffer): void {
     const message = { topic, frame: toLatin1(frame), atMs: this.env.monotonicMs() };
     this.messages.push(message);
-    this.bytes += sizeOf(message);
+    const account = this.env.memory.pubsubBacklog;
+    account.add(sizeOf(message));
     // Readers that are further behind wait for the retry timer, or for their next slice.
     for (const reader of this.readers.values())
       if (reader.seq === this.lastSeq - 1) this.feed(reader, message.atMs);
-    while (this.bytes > BACKLOG_BYTES_MAX) {
+    while (account.isOverLimit && this.messages.length > 0) {
       const oldest = this.messages.shift()!;
-      this.bytes -= sizeOf(oldest);
+      account.add(-sizeOf(oldest));
       this.evictedSeq++;
       this.evictedAtMs = oldest.atMs;
     }

@@ -107,7 +107,7 @@ export class PubSub {
     settings: PubSubSettings = { keyEvents: new KeyspaceEventConfig(), trackingTableMaxKeys: 1_000_000 },
   ) {
     this.localSubscriptions = new Subscriptions(env);
-    this.trackingTable = new TrackingTable(settings);
+    this.trackingTable = new TrackingTable(settings, env.memory.tracking);
     this.events = settings.keyEvents;
     this.needsKeyEvents = this.events.isOn;
     this.events.onSet = () => {

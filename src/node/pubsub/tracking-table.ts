@@ -10,6 +10,7 @@
  * keys with a given prefix.
  */
 
+import { type MemoryAccount, Reservation } from '../../runtime/memory/account.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import { ANY_KEY, type Notice } from '../../slot/model/txn.js';
 import type { Invalidation } from '../../slot/state/client-tracking.js';
@@ -32,14 +33,23 @@ export interface TrackingTableSettings {
   readonly trackingTableMaxKeys: number;
 }
 
+/** The approximate memory of one (connection, key) pair, apart from the key. */
+const ITEM_BYTES = 200;
+
 export class TrackingTable {
   /** Number of (connection, key) pairs in the table. */
   itemCount = 0;
   private readonly clientsByKey = new Map<string, Set<TrackingClient>>();
   /** All tracking connections, each with the keys under which it appears in `clientsByKey`. */
   private readonly keysByClient = new Map<TrackingClient, Set<string>>();
+  private readonly memory: Reservation;
 
-  constructor(private readonly settings: TrackingTableSettings) {}
+  constructor(
+    private readonly settings: TrackingTableSettings,
+    account: MemoryAccount,
+  ) {
+    this.memory = new Reservation(account);
+  }
 
   get clientCount(): number {
     return this.keysByClient.size;
@@ -69,7 +79,7 @@ export class TrackingTable {
       );
       clients.delete(client);
       if (clients.size === 0) this.clientsByKey.delete(name);
-      this.itemCount--;
+      this.countItems(name, -1);
     }
     this.keysByClient.delete(client);
   }
@@ -81,7 +91,7 @@ export class TrackingTable {
       clientKeys.add(name);
       const clients = this.clientsByKey.get(name) ?? new Set();
       if (clients.size === 0) this.clientsByKey.set(name, clients);
-      this.itemCount += clients.has(client) ? 0 : 1;
+      if (!clients.has(client)) this.countItems(name, 1);
       clients.add(client);
     }
     this.trim();
@@ -90,7 +100,8 @@ export class TrackingTable {
   /** Invalidates the oldest keys until the table is within its limit. */
   trim(): void {
     for (const oldest of this.clientsByKey.keys()) {
-      if (this.clientsByKey.size <= this.settings.trackingTableMaxKeys) break;
+      if (this.clientsByKey.size <= this.settings.trackingTableMaxKeys && !this.memory.account.isOverLimit)
+        break;
       this.invalidateKeys([oldest], '');
     }
   }
@@ -100,7 +111,7 @@ export class TrackingTable {
     for (const name of names) {
       const clients = this.clientsByKey.get(name);
       if (clients === undefined) continue;
-      this.itemCount -= clients.size;
+      this.countItems(name, -clients.size);
       for (const client of clients) {
         this.keysByClient.get(client)!.delete(name);
         const clientKeys = changedByClient.get(client);
@@ -117,9 +128,15 @@ export class TrackingTable {
     for (const [client, clientKeys] of changedByClient) client.invalidate(clientKeys, writer);
   }
 
+  private countItems(name: string, count: number): void {
+    this.itemCount += count;
+    this.memory.resize(this.memory.bytes + count * (name.length + ITEM_BYTES));
+  }
+
   invalidateAll(): void {
     this.clientsByKey.clear();
     this.itemCount = 0;
+    this.memory.release();
     for (const names of this.keysByClient.values()) names.clear();
     for (const client of this.keysByClient.keys()) client.invalidate(undefined, '');
   }

@@ -104,7 +104,11 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     this.degraded = new DegradedReplicas(deps, this);
     this.splitMergeApplier = new SplitMergeApplier(deps, this);
     this.pool = deps.pool;
-    this.outcomes = new WriteOutcomes(this, deps.settings.retainedReplyBytes);
+    this.outcomes = new WriteOutcomes(
+      this,
+      deps.settings.retainedReplyBytes,
+      deps.env.memory.retainedReplies,
+    );
     if (deps.rollbackGuard) deps.rollbackGuard.replicas = this;
     this.services = createSlotServices(deps, this);
     this.wakeQueue = new WakeQueue(deps.env, (slot) => this.byReplica.get(slot.replicaId) === slot);

@@ -9,8 +9,10 @@
  * Invariant: a write that a replica has applied, and that its origin may still ask about, is either in the
  * store or at most `evictedUpTo`. Only `clear` breaks this.
  */
+
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import type { Reply } from '../../resp/reply.js';
+import type { MemoryAccount } from '../../runtime/memory/account.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { WriteId } from '../../slot/model/receipts.js';
 import { Queue } from '../../util/queue.js';
@@ -38,10 +40,18 @@ const SHARE_MAX = 1 / 8;
 const LARGE_WRITE_BYTES = 1024;
 
 export class RetainedReplies {
-  bytes = 0;
   private readonly byOrigin = new Map<number, OriginReplies>();
 
-  constructor(readonly bytesMax: number) {}
+  constructor(
+    readonly bytesMax: number,
+    private readonly account: MemoryAccount,
+  ) {
+    account.limitBytes = bytesMax;
+  }
+
+  get bytes(): number {
+    return this.account.usedBytes;
+  }
 
   get originCount(): number {
     return this.byOrigin.size;
@@ -60,8 +70,8 @@ export class RetainedReplies {
     const bytes = WRITE_OVERHEAD_BYTES + (fits ? replyBytes : 0);
     retained.writes.push({ sequence, logPosition, replies: fits ? replies : [], bytes });
     retained.bytes += bytes;
-    this.bytes += bytes;
-    if (this.bytes > this.bytesMax) this.evict();
+    this.account.add(bytes);
+    if (this.account.isOverLimit) this.evict();
   }
 
   /** Returns the retained writes among these, by sequence number. */
@@ -84,7 +94,7 @@ export class RetainedReplies {
 
   clear(): void {
     this.byOrigin.clear();
-    this.bytes = 0;
+    this.account.set(0);
   }
 
   private addOrigin(origin: number): OriginReplies {
@@ -109,13 +119,13 @@ export class RetainedReplies {
     write.replies = [];
     write.bytes -= replyBytes;
     retained.bytes -= replyBytes;
-    this.bytes -= replyBytes;
+    this.account.add(-replyBytes);
   }
 
   private dropOldest(retained: OriginReplies): RetainedWrite {
     const write = retained.writes.shift()!;
     retained.bytes -= write.bytes;
-    this.bytes -= write.bytes;
+    this.account.add(-write.bytes);
     return write;
   }
 }

@@ -9,9 +9,11 @@
  * - The replica's view is *complete*: it applied those entries itself, rather than receiving them in a snapshot
  *   or a checkpoint, and the write's reply cannot have been evicted.
  */
+
 import { LOGGED_REJECTIONS_LEVEL } from '../../cluster/features.js';
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import type { Reply } from '../../resp/reply.js';
+import type { MemoryAccount } from '../../runtime/memory/account.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { EntryExecution } from '../../slot/apply/entry-execution.js';
 import { type TermHistory, type TermProgress, UNKNOWN_PROGRESS } from '../../slot/apply/term-history.js';
@@ -49,8 +51,9 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
       get(groupId: number): NodeSlot | undefined;
     },
     bytesMax: number,
+    account: MemoryAccount,
   ) {
-    this.retained = new RetainedReplies(bytesMax);
+    this.retained = new RetainedReplies(bytesMax, account);
     this.vetting = new ReadVetting(replicas, this.retained);
   }
 

@@ -33,9 +33,9 @@ import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
 import type { OutcomeQuery, WriteVerdict } from './outcome-query.js';
 import { OutstandingRequests } from './outstanding-requests.js';
-import type { Payload } from './payload.js';
+import { acceptsErrorReply, type Payload } from './payload.js';
 import { encodePeerReply } from './peer-reply.js';
-import { PeerRequests, WAITING_BYTES_MAX } from './peer-requests.js';
+import { PeerRequests } from './peer-requests.js';
 import type { Leadership } from './route.js';
 import {
   decodeReplyMessage,
@@ -141,7 +141,7 @@ export class Forwarder {
     private readonly transport: Pick<PeerTransport, 'send' | 'unsentBytes'>,
     private readonly local: LocalSlots,
     readonly cluster: ForwardingCluster,
-    { requestTimeoutMs, peerRequestBytesMax = WAITING_BYTES_MAX }: Omit<RouterSettings, 'noLeaderTimeoutMs'>,
+    { requestTimeoutMs }: Omit<RouterSettings, 'noLeaderTimeoutMs'>,
     private readonly tracer?: Tracer,
   ) {
     this.origin = Math.floor(env.random.float() * REQUEST_ID_START_MAX);
@@ -168,7 +168,7 @@ export class Forwarder {
       scheduler,
       (from, request) => this.executeForPeer(from, request),
       (from) => this.largeReplies.hasCapacityFor(from),
-      Math.min(peerRequestBytesMax, WAITING_BYTES_MAX),
+      env.memory.peerRequests,
     );
   }
 
@@ -368,6 +368,8 @@ export class Forwarder {
         break;
       case 'done': {
         const { requestId, at: logPosition } = reply;
+        // The last part of an abandoned reply cannot be decoded on its own.
+        if (!this.outstanding.has(requestId)) break;
         const replies = reply.replies.map((bytes) => this.outstanding.decode(requestId, bytes));
         const outcome: ForwardOutcome =
           logPosition === undefined ? { kind: 'done', replies } : { kind: 'done', replies, logPosition };
@@ -414,7 +416,13 @@ export class Forwarder {
         request.acceptsMultipartReply &&
         LargeReplies.isLarge(outcome.replies[0]!)
       )
-        return this.largeReplies.send(from, requestId, outcome.replies[0]!, outcome.logPosition);
+        return this.largeReplies.send(
+          from,
+          requestId,
+          outcome.replies[0]!,
+          outcome.logPosition,
+          isRead && acceptsErrorReply(body),
+        );
       if (this.sendReply(from, this.toWireReply(requestId, groupId, outcome)) || outcome.kind !== 'done')
         return;
       // The transport rejected the reply but may accept a short one. Report a read as rejected, and the

@@ -9,12 +9,12 @@
 
 import { encodeIncrementally, estimateReplyBytes } from '../../resp/encoder.js';
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
-import type { Reply } from '../../resp/reply.js';
+import { error, type Reply } from '../../resp/reply.js';
 import { ReplyWriter } from '../../resp/writer.js';
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
+import { Reservation } from '../../runtime/memory/account.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
-import { invariant } from '../../util/assert.js';
 import { encodeReplyMessage } from './wire.js';
 
 const PART_BYTES = 65_536;
@@ -24,8 +24,8 @@ const PART_BYTES = 65_536;
  */
 const UNSENT_BYTES_MAX = 1_048_576;
 /**
- * When the unfinished replies to one peer exceed this size, further reads from that peer wait
- * (`node/routing/peer-requests.ts`).
+ * When the unfinished replies to one peer exceed this size, or a quarter of their account, further reads from that
+ * peer wait (`node/routing/peer-requests.ts`).
  */
 const HELD_BYTES_MAX = 67_108_864;
 /** Delay before a full stream is checked again. */
@@ -46,12 +46,12 @@ interface PendingReply {
 export class LargeReplies {
   private readonly pending = new Map<NodeId, PendingReply[]>();
   private readonly writer = new ReplyWriter();
-  private readonly heldBytes = new Map<NodeId, number>();
+  private readonly memoryByPeer = new Map<NodeId, Reservation>();
   private readonly run = (): void => this.sendParts();
   private isScheduled = false;
 
   constructor(
-    private readonly env: Pick<Env, 'after'>,
+    private readonly env: Pick<Env, 'after' | 'memory'>,
     private readonly transport: Pick<PeerTransport, 'send' | 'unsentBytes'>,
     private readonly scheduler: Pick<FairScheduler, 'defer' | 'isTimeUp'>,
     /** Called when a reply has been sent or dropped, so that the peer's queued requests can resume. */
@@ -62,8 +62,12 @@ export class LargeReplies {
     return estimateReplyBytes(reply) > PART_BYTES;
   }
 
-  send(to: NodeId, requestId: number, reply: Reply, at: LogPosition | undefined): void {
+  /** If `mayFail` is set and the reply does not fit in memory, an error is sent instead. */
+  send(to: NodeId, requestId: number, reply: Reply, at: LogPosition | undefined, mayFail: boolean): void {
     const bytes = estimateReplyBytes(reply);
+    const account = this.env.memory.repliesToPeers;
+    if (mayFail && !account.admits(bytes))
+      return this.send(to, requestId, error(account.reject()), at, false);
     const pendingReply: PendingReply = {
       requestId,
       at,
@@ -79,14 +83,14 @@ export class LargeReplies {
 
   /** Returns whether the unfinished replies to this peer are below the limit. */
   hasCapacityFor(peer: NodeId): boolean {
-    return (this.heldBytes.get(peer) ?? 0) < HELD_BYTES_MAX;
+    const heldBytes = this.memoryByPeer.get(peer)?.bytes ?? 0;
+    return heldBytes < Math.min(HELD_BYTES_MAX, this.env.memory.repliesToPeers.limitBytes / 4);
   }
 
   private adjustHeldBytes(peer: NodeId, bytes: number): void {
-    const held = (this.heldBytes.get(peer) ?? 0) + bytes;
-    invariant(held >= 0, 'the byte count of pending replies is negative', { peer, held });
-    if (held > 0) this.heldBytes.set(peer, held);
-    else this.heldBytes.delete(peer);
+    const memory = this.memoryByPeer.get(peer) ?? new Reservation(this.env.memory.repliesToPeers);
+    this.memoryByPeer.set(peer, memory);
+    memory.resize(memory.bytes + bytes);
   }
 
   private scheduleSend(): void {

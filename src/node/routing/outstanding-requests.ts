@@ -9,9 +9,10 @@
 
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
 import { ChunkedReplyReader } from '../../resp/packer.js';
-import type { Reply } from '../../resp/reply.js';
+import { error, type Reply } from '../../resp/reply.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Env, Timer } from '../../runtime/env.js';
+import { Reservation } from '../../runtime/memory/account.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
 import { StallTimeout } from '../../slot/requests/stall-timeout.js';
@@ -19,10 +20,11 @@ import { ChurnMap } from '../../util/churn-map.js';
 import { Queue } from '../../util/queue.js';
 import type { Attempt, ForwardOutcome } from './attempt.js';
 import { InDoubtWrites, type InDoubtWritesDeps, inquiryKey } from './in-doubt-writes.js';
+import { acceptsErrorReply } from './payload.js';
 import { decodePeerReply, throwTruncatedReply } from './peer-reply.js';
 
 export interface OutstandingRequestsDeps extends Omit<InDoubtWritesDeps, 'complete'> {
-  readonly env: Pick<Env, 'after' | 'monotonicMs'>;
+  readonly env: Pick<Env, 'after' | 'monotonicMs' | 'memory'>;
   readonly timeoutMs: number;
   readonly scheduler: Pick<FairScheduler, 'runInOrder'>;
   isReachable(peer: NodeId): boolean;
@@ -44,7 +46,7 @@ export class OutstandingRequests {
   /** For each group, the entry of the write that completed last. */
   private readonly lastWrites = new Map<number, LogPosition>();
   /** The readers of large replies that have arrived only in part, by request id. */
-  private readonly partialReplies = new Map<number, ChunkedReplyReader>();
+  private readonly partialReplies = new Map<number, { reader: ChunkedReplyReader; memory: Reservation }>();
   private readonly timeouts = new Map<NodeId, StallTimeout>();
   /** The peers that have sent any reply since the last sweep. */
   private readonly responsivePeers = new Set<NodeId>();
@@ -113,14 +115,26 @@ export class OutstandingRequests {
     const attempt = this.requests.get(requestId);
     if (attempt === undefined) return;
     this.responsivePeers.add(attempt.peer);
-    const reader = this.partialReplies.get(requestId) ?? new ChunkedReplyReader();
-    this.partialReplies.set(requestId, reader);
-    reader.next(bytes);
+    const account = this.deps.env.memory.repliesFromPeers;
+    const partial = this.partialReplies.get(requestId) ?? {
+      reader: new ChunkedReplyReader(),
+      memory: new Reservation(account),
+    };
+    this.partialReplies.set(requestId, partial);
+    const { kind, body } = attempt.request;
+    if (!account.admits(bytes.length, partial.memory.bytes) && kind === 'read' && acceptsErrorReply(body))
+      return this.end(attempt, { kind: 'done', replies: [error(account.reject())] });
+    partial.memory.resize(partial.memory.bytes + bytes.length);
+    partial.reader.next(bytes);
+  }
+
+  has(requestId: number): boolean {
+    return this.requests.has(requestId);
   }
 
   /** Decodes the last, or only, part of a reply. */
   decode(requestId: number, bytes: Buffer): Reply {
-    const reader = this.partialReplies.get(requestId);
+    const reader = this.partialReplies.get(requestId)?.reader;
     return reader === undefined ? decodePeerReply(bytes) : (reader.next(bytes) ?? throwTruncatedReply());
   }
 
@@ -150,6 +164,7 @@ export class OutstandingRequests {
     if (attempt.state === 'inDoubt') this.inDoubt.delete(attempt);
     attempt.state = 'completed';
     this.requests.delete(attempt.requestId);
+    this.partialReplies.get(attempt.requestId)?.memory.release();
     this.partialReplies.delete(attempt.requestId);
     while (this.identified.first?.state === 'completed') this.identified.shift();
     // Spread the callbacks over several event-loop iterations, because ten thousand requests may complete at

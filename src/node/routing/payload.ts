@@ -96,3 +96,9 @@ function parseNumber(arg: Buffer | undefined): number {
     throw new FormatError(`invalid number ${JSON.stringify(text)} in a cross-slot transaction`);
   return Number(text);
 }
+
+/** Returns whether the result of a read is a single reply for a client or a query, which may be replaced by an error. */
+export function acceptsErrorReply(body: Payload): boolean {
+  if (body.kind === 'step') return body.command.kind === 'search';
+  return body.kind === 'pipelined' && body.commands.length === 1;
+}

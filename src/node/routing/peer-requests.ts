@@ -9,15 +9,10 @@
 
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
+import { type MemoryAccount, Reservation } from '../../runtime/memory/account.js';
 import { invariant } from '../../util/assert.js';
 import { Queue } from '../../util/queue.js';
 
-/**
- * Limit on the memory used by one peer's queued requests. Further requests are rejected. The peer's own
- * limits are not enough: a peer that stops reading replies times out its requests, and its clients then send
- * more.
- */
-export const WAITING_BYTES_MAX = 268_435_456;
 /** Approximate memory used by the objects of a decoded request, in addition to its message. */
 const REQUEST_OVERHEAD_BYTES = 512;
 
@@ -34,7 +29,11 @@ export class PeerRequests<Request extends SessionRequest> {
     private readonly scheduler: Pick<FairScheduler, 'defer' | 'isTimeUp'>,
     private readonly execute: (from: NodeId, request: Request) => void,
     private readonly hasReplyCapacity: (from: NodeId) => boolean,
-    private readonly waitingBytesMax = WAITING_BYTES_MAX,
+    /**
+     * The peers' own limits are not enough: a peer that stops reading replies times out its requests, and its clients
+     * then send more.
+     */
+    private readonly account: MemoryAccount,
   ) {}
 
   /**
@@ -48,10 +47,14 @@ export class PeerRequests<Request extends SessionRequest> {
         this.execute(from, request);
         return true;
       }
-      queue = new PeerQueue();
+      queue = new PeerQueue(new Reservation(this.account));
       this.queues.set(from, queue);
     }
-    if (queue.bytes >= this.waitingBytesMax) return false;
+    // A peer with a short queue is still served while another has filled the account.
+    if (queue.memory.bytes > this.account.guaranteedBytes && !this.account.hasRoom(0)) {
+      this.account.rejections++;
+      return false;
+    }
     queue.add(request, messageBytes + REQUEST_OVERHEAD_BYTES);
     this.scheduleRun();
     return true;
@@ -87,10 +90,14 @@ export class PeerRequests<Request extends SessionRequest> {
       this.queues.delete(from);
       if (!queue.isEmpty) this.queues.set(from, queue);
       else
-        invariant(queue.bytes === 0, "a peer's request queue is empty but its byte count is not zero", {
-          from,
-          bytes: queue.bytes,
-        });
+        invariant(
+          queue.memory.bytes === 0,
+          "a peer's request queue is empty but its byte count is not zero",
+          {
+            from,
+            bytes: queue.memory.bytes,
+          },
+        );
     }
     this.scheduleRun();
   }
@@ -107,7 +114,8 @@ class PeerQueue<Request extends SessionRequest> {
   /** Number of requests that each session has in `others`. */
   private readonly sessions = new Map<string, number>();
   private arrivalCount = 0;
-  bytes = 0;
+
+  constructor(readonly memory: Reservation) {}
 
   get isEmpty(): boolean {
     return this.writes.length + this.others.length === 0;
@@ -121,7 +129,7 @@ class PeerQueue<Request extends SessionRequest> {
     const { access, session } = request;
     const queuedCount = this.sessions.get(session) ?? 0;
     const entry = { arrival: this.arrivalCount++, bytes, request };
-    this.bytes += bytes;
+    this.memory.resize(this.memory.bytes + bytes);
     if (access === 'write' && queuedCount === 0) return this.writes.push(entry);
     this.sessions.set(session, queuedCount + 1);
     this.others.push(entry);
@@ -131,7 +139,7 @@ class PeerQueue<Request extends SessionRequest> {
   next(hasReplyCapacity: boolean): Request {
     const isWrite = !hasReplyCapacity || firstArrival(this.writes) < firstArrival(this.others);
     const { request, bytes } = (isWrite ? this.writes : this.others).shift()!;
-    this.bytes -= bytes;
+    this.memory.resize(this.memory.bytes - bytes);
     if (isWrite) return request;
     const remaining = (this.sessions.get(request.session) ?? 0) - 1;
     invariant(remaining >= 0, "a queued request is missing from its session's count", {

@@ -244,6 +244,7 @@ class AcceptedConnection {
       unsentBytesMax: unsentBytesMax[streamKind],
       ...(streamKind === 'reply' && { bulkBytesMax: limits.replyBulkBytesMax }),
       stats,
+      account: this.options.env.memory.sendQueues,
     });
   }
 

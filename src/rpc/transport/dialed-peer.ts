@@ -323,6 +323,7 @@ class Connection {
       messageBytesMax,
       unsentBytesMax: unsentBytesMax[streamKind],
       stats,
+      account: env.memory.sendQueues,
     });
   }
 

@@ -11,6 +11,7 @@
  * - `unsentBytes` counts the frames that are queued or in flight.
  * - After `close`, nothing is written or accepted.
  */
+import { type MemoryAccount, Reservation } from '../../runtime/memory/account.js';
 import type { Frames } from './frames.js';
 
 /** The interface that the client and server duplex streams of grpc-js have in common. */
@@ -41,6 +42,7 @@ export interface StreamWriterOptions {
   readonly bulkBytesMax?: number;
   /** The counters that this writer updates. */
   readonly stats: StreamStats;
+  readonly account: MemoryAccount;
 }
 
 /** Added to the size of each queued frame, so that a flood of empty frames is limited too. */
@@ -54,9 +56,12 @@ export class StreamWriter {
   private inFlight = false;
   private closed = false;
   private unsent = 0;
+  /** Follows `unsent` once per message, and while frames queue up behind one. */
+  private readonly memory: Reservation;
 
   constructor(options: StreamWriterOptions) {
     this.options = options;
+    this.memory = new Reservation(options.account);
   }
 
   /** The bytes queued or in flight, including the overhead of each frame. */
@@ -76,6 +81,7 @@ export class StreamWriter {
     if (this.unsent > 0 && this.unsent + cost > limitBytes) return false;
     this.queue.push(frame);
     this.unsent += cost;
+    if (this.inFlight) this.memory.resize(this.unsent);
     if (!this.inFlight && !this.isFlushScheduled) {
       this.isFlushScheduled = true;
       this.options.scheduleFlush(this.flush);
@@ -87,10 +93,12 @@ export class StreamWriter {
     this.closed = true;
     this.queue = [];
     this.unsent = 0;
+    this.memory.release();
   }
 
   private readonly flush = (): void => {
     this.isFlushScheduled = false;
+    this.memory.resize(this.unsent);
     if (this.closed || this.inFlight || this.queue.length === 0) return;
     const { frames, cost } = this.takeMessage();
     this.inFlight = true;

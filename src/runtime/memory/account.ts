@@ -7,7 +7,7 @@ import { invariant } from '../../util/assert.js';
 
 /** Requests and replies up to this size never wait or fail for lack of memory. */
 export const SMALL_BYTES = 65_536;
-/** An account that is emptier than this admits a request of any size, so that other accounts cannot starve it. */
+/** An account may use this share of its limit even if its parent is full, so that its siblings cannot starve it. */
 const GUARANTEED_SHARE = 1 / 8;
 export const OUT_OF_MEMORY_PREFIX = 'OOM not enough memory on the node';
 
@@ -42,15 +42,20 @@ export class MemoryAccount {
     return this.usedBytes > this.limitBytes;
   }
 
+  get guaranteedBytes(): number {
+    return Number.isFinite(this.limitBytes) ? this.limitBytes * GUARANTEED_SHARE : 0;
+  }
+
   /** Returns whether the bytes fit into this account and its ancestors, once the cache has shrunk. */
   hasRoom(bytes: number): boolean {
+    if (this.usedBytes + bytes <= this.guaranteedBytes) return true;
     const fits = this.usedBytes - (this.cache?.reclaimableBytes ?? 0) + bytes <= this.limitBytes;
     return fits && this.parent?.hasRoom(bytes) !== false;
   }
 
   /** Like `hasRoom`, but a caller that has the account almost to itself may exceed the limits. */
   admits(bytes: number, ownBytes = 0): boolean {
-    return this.usedBytes - ownBytes < this.limitBytes * GUARANTEED_SHARE || this.hasRoom(bytes);
+    return this.usedBytes - ownBytes < this.guaranteedBytes || this.hasRoom(bytes);
   }
 
   /** Records memory that was allocated, or freed if `bytes` is negative. It ignores the limits. */
@@ -74,11 +79,19 @@ export class MemoryAccount {
   }
 }
 
+const owners = new FinalizationRegistry<Reservation>((reservation) => reservation.release());
+
 /** The part of an account that one owner holds. */
 export class Reservation {
   bytes = 0;
 
   constructor(readonly account: MemoryAccount) {}
+
+  /** Also releases the reservation when `owner` is garbage collected, for owners that are discarded without notice. */
+  tiedTo(owner: object): this {
+    owners.register(owner, this);
+    return this;
+  }
 
   /** Throws `OutOfMemory` unless the bytes fit, or the reservation stays small. */
   grow(bytes: number): void {

@@ -1,6 +1,7 @@
 /** The memory accounts of a node. `node/config/memory-limits.ts` derives their limits from the settings. */
 import { MemoryAccount } from './account.js';
 
+const SCRIPT_CACHE_BYTES_MAX = 64 * 1024 * 1024;
 const PUBSUB_BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface AccountStatus {
@@ -20,6 +21,7 @@ export class MemoryTree {
   readonly pool = new MemoryAccount('pool', this.root);
   readonly writeBuffer = new MemoryAccount('write-buffer', this.root);
   readonly scripts = new MemoryAccount('scripts', this.root);
+  readonly scriptCache = new MemoryAccount('script-cache', this.root, SCRIPT_CACHE_BYTES_MAX);
   readonly vectorIndexes = new MemoryAccount('vector-indexes', this.root);
   readonly retainedReplies = new MemoryAccount('retained-replies', this.root);
   readonly pubsubBacklog = new MemoryAccount('pubsub-backlog', this.root, PUBSUB_BACKLOG_BYTES_MAX);

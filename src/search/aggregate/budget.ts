@@ -1,10 +1,13 @@
 /** Limits the time and memory of one aggregation, and lets it share the event loop with other clients. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env.js';
+import { OutOfMemory, type Reservation, SMALL_BYTES } from '../../runtime/memory/account.js';
 import { TIMEOUT_MESSAGE } from '../query/sources.js';
 import { sizeOf, VALUE_BYTES, type Value } from './values.js';
 
-const MEMORY_BYTES_MAX = 256 * 1024 * 1024;
+/** Keeps a computed string well below the longest that V8 can create. */
+const VALUE_BYTES_MAX = 256 * 1024 * 1024;
 /** The clock is read once per this many bytes of work. */
 const BYTES_PER_CHECK = 16 * 1024;
 
@@ -12,12 +15,12 @@ export class Budget {
   /** True if the caller should await `pause`. */
   shouldPause = false;
   private readonly deadlineMs: number;
-  private allocatedBytes = 0;
   private uncheckedBytes = 0;
 
   constructor(
     readonly env: Env,
     timeoutMs: number,
+    private readonly memory: Reservation,
   ) {
     this.deadlineMs = env.monotonicMs() + timeoutMs;
   }
@@ -37,13 +40,15 @@ export class Budget {
 
   /** Throws unless this much memory is left. */
   checkRoom(bytes: number): void {
-    if (this.allocatedBytes + bytes > MEMORY_BYTES_MAX)
+    if (bytes > VALUE_BYTES_MAX)
       throw new CommandError('The aggregation needs more than 256 MiB; use fewer documents or properties');
+    const { account } = this.memory;
+    if (bytes > SMALL_BYTES && !account.hasRoom(bytes)) throw new OutOfMemory(account.reject());
   }
 
   allocate(bytes: number): void {
     this.checkRoom(bytes);
-    this.allocatedBytes += bytes;
+    this.memory.grow(bytes);
     this.work(bytes);
   }
 

@@ -26,7 +26,7 @@ export async function aggregate(
   const { table } = coordinator;
   const name = input.text('index');
   const request = parseRequest(input);
-  const budget = new Budget(table.env, request.query.timeoutMs);
+  const budget = new Budget(table.env, request.query.timeoutMs, coordinator.memory);
   const source = await readSource(coordinator, name, request, budget);
   const result = await runPipeline(source, request.steps, budget);
   if (request.cursor === undefined) return rowsReply(result, budget);
@@ -84,8 +84,11 @@ async function rowsReply({ rows, total }: Aggregation, budget: Budget): Promise<
   return either(array(flat), resultsMap(total, results));
 }
 
-async function pageReply({ table }: Coordinator, page: CursorPage): Promise<Reply> {
-  return array([await rowsReply(page, new Budget(table.env, TIMEOUT_MS_MAX)), integer(page.cursorId)]);
+async function pageReply({ table, memory }: Coordinator, page: CursorPage): Promise<Reply> {
+  return array([
+    await rowsReply(page, new Budget(table.env, TIMEOUT_MS_MAX, memory)),
+    integer(page.cursorId),
+  ]);
 }
 
 export async function tagValues(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
@@ -96,7 +99,7 @@ export async function tagValues(coordinator: Coordinator, input: ArgumentReader)
       throw new CommandError(found === undefined ? 'No such field' : 'Not a tag field');
     return found;
   };
-  const budget = new Budget(coordinator.table.env, TIMEOUT_MS_MAX);
+  const budget = new Budget(coordinator.table.env, TIMEOUT_MS_MAX, coordinator.memory);
   const { index, hits } = await fetchDocuments(coordinator, name, budget, (definition) => ({
     ...defaultQueryOptions('*'),
     // Dialect 3 loads all matches of a JSONPath, as a JSON array.

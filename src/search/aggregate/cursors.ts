@@ -1,13 +1,14 @@
 /** The open cursors of one node. Each holds the remaining rows of an aggregation that has completed. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Timer } from '../../runtime/env.js';
+import { Reservation } from '../../runtime/memory/account.js';
 import type { SearchTable } from '../coordinator.js';
 import type { Aggregation } from './pipeline.js';
 import type { CursorOptions } from './request.js';
 
 const CURSORS_MAX = 1024;
 const CURSORS_PER_USER_MAX = 128;
-const BYTES_MAX = 256 * 1024 * 1024;
 const ID_MAX = 2 ** 31 - 1;
 
 type Client = Pick<SearchTable, 'env' | 'user' | 'tableId'>;
@@ -25,6 +26,7 @@ export interface CursorPage extends Aggregation {
 interface Cursor extends CursorContent {
   readonly user: string;
   readonly tableId: number;
+  readonly memory: Reservation;
   position: number;
   expiry?: Timer;
 }
@@ -43,12 +45,12 @@ export class Cursors {
       open.filter((cursor) => cursor.user === user).length >= CURSORS_PER_USER_MAX
     )
       throw new CommandError('Too many cursors are open on this node; read them to the end or delete them');
-    if (open.reduce((sum, { bytes }) => sum + bytes, content.bytes) > BYTES_MAX)
-      throw new CommandError('The cursors of this node would hold more than 256 MiB');
+    const memory = new Reservation(env.memory.cursors);
+    memory.grow(content.bytes);
     let id: number;
     do id = 1 + Math.floor(env.random.float() * ID_MAX);
     while (this.cursors.has(id));
-    this.cursors.set(id, { ...content, user, tableId, position: 0 });
+    this.cursors.set(id, { ...content, user, tableId, memory, position: 0 });
     return this.read(client, content.indexId, id)!;
   }
 
@@ -61,8 +63,8 @@ export class Cursors {
     cursor.position += rows.length;
     cursor.expiry?.cancel();
     const hasMore = cursor.position < cursor.rows.length;
-    if (hasMore) cursor.expiry = client.env.after(cursor.idleMs, () => void this.cursors.delete(id));
-    else this.cursors.delete(id);
+    if (hasMore) cursor.expiry = client.env.after(cursor.idleMs, () => void this.delete(client, indexId, id));
+    else this.delete(client, indexId, id);
     return { rows, total: cursor.total, cursorId: hasMore ? id : 0 };
   }
 
@@ -70,6 +72,7 @@ export class Cursors {
   delete(client: Client, indexId: number, id: number): boolean {
     const cursor = this.find(client, indexId, id);
     cursor?.expiry?.cancel();
+    cursor?.memory.release();
     return cursor !== undefined && this.cursors.delete(id);
   }
 

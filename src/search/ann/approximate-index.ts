@@ -2,6 +2,7 @@
  * Maintains the inverted file of one HNSW field on a slot's leader. Queries start the first build and later rebuilds,
  * which run in the background. The file is derived from the postings and is never logged or stored.
  */
+import { Reservation } from '../../runtime/memory/account.js';
 import { seededRandom } from '../../runtime/random.js';
 import {
   type DerivedIndex,
@@ -15,7 +16,6 @@ import { prefixRange, type RowRange, termOf } from '../index/terms.js';
 import { decodeVectors, storedType, type Vector } from '../index/vectors.js';
 import { squaredNorm } from './centroids.js';
 import { type CandidateSearch, InvertedFile } from './inverted-file.js';
-import { type MemoryBudget, NODE_BUDGET, type Reservation } from './memory-budget.js';
 
 /** A slot with fewer vectors is searched exactly. */
 export const VECTORS_MIN = 5000;
@@ -42,16 +42,11 @@ export class ApproximateIndex implements DerivedIndex {
   private retryAtMs = Number.NEGATIVE_INFINITY;
 
   /** Also starts a build if one is due. */
-  static of(
-    reader: PostingReader,
-    index: IndexDefinition,
-    field: number,
-    budget = NODE_BUDGET,
-  ): ApproximateIndex {
+  static of(reader: PostingReader, index: IndexDefinition, field: number): ApproximateIndex {
     const name = `${index.id}/vectors/${field}`;
     let derived = reader.derived.get(name) as ApproximateIndex | undefined;
     if (derived === undefined) {
-      derived = new ApproximateIndex(reader, name, index, field, budget);
+      derived = new ApproximateIndex(reader, name, index, field);
       reader.derived.set(name, derived);
     }
     derived.buildIfDue();
@@ -63,7 +58,6 @@ export class ApproximateIndex implements DerivedIndex {
     private readonly name: string,
     private readonly index: IndexDefinition,
     field: number,
-    private readonly budget: MemoryBudget,
   ) {
     this.field = index.fields[field] as VectorField;
     this.range = prefixRange(termOf(index.id, field));
@@ -101,7 +95,7 @@ export class ApproximateIndex implements DerivedIndex {
   private buildIfDue(): void {
     if (this.building !== undefined || this.changesUntilBuild > 0) return;
     if (this.reader.monotonicMs() < this.retryAtMs) return;
-    const sampleMemory = this.budget.reserve(this);
+    const sampleMemory = new Reservation(this.reader.memory.vectorIndexes);
     this.building = this.build(sampleMemory)
       // Queries do not depend on the build. If the postings cannot be read, the exact search reports that.
       .catch(() => this.abandonBuild())
@@ -137,7 +131,7 @@ export class ApproximateIndex implements DerivedIndex {
     }
     // The calibration queries are held out, because the centroids fit their training vectors too well.
     const queries = sample.splice(0, CALIBRATION_QUERIES);
-    const file = new InvertedFile(this.field, this.budget);
+    const file = new InvertedFile(this.field, this.reader.memory.vectorIndexes);
     this.next = file;
     const pause = (): Promise<void> | undefined => this.pause(file);
     await file.train(sample, total, random, pause);

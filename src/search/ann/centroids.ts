@@ -1,6 +1,7 @@
 /** The centers of the cells of an inverted file, and their training with k-means (Lloyd's algorithm). */
+
+import type { Reservation } from '../../runtime/memory/account.js';
 import type { Random } from '../../runtime/random.js';
-import type { Reservation } from './memory-budget.js';
 import { type QuantizedQuery, QuantizedRows, quantizeQuery } from './quantized-rows.js';
 
 const ITERATIONS = 5;

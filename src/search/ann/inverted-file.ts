@@ -4,10 +4,10 @@
  *
  * A vector x has the score |x|² - 2 q·x for L2 and COSINE, and -2 q·x for IP. Both increase with its distance.
  */
+import { type MemoryAccount, Reservation } from '../../runtime/memory/account.js';
 import type { Random } from '../../runtime/random.js';
 import type { VectorField } from '../index/definition.js';
 import { addScaled, Centroids, type Pause, squaredNorm } from './centroids.js';
-import type { MemoryBudget, Reservation } from './memory-budget.js';
 import { QuantizedRows, quantizeQuery, SCORED_ROWS_MAX } from './quantized-rows.js';
 
 /** Cells grow and shrink by blocks of this many consecutive rows. */
@@ -86,11 +86,11 @@ export class InvertedFile {
   private centroids!: Centroids;
   private probes = PROBES_MIN;
 
-  constructor({ dimensions, metric }: VectorField, budget: MemoryBudget) {
+  constructor({ dimensions, metric }: VectorField, account: MemoryAccount) {
     this.metric = metric;
     this.origin = new Float32Array(dimensions);
     this.residual = new Float32Array(dimensions);
-    this.reservation = budget.reserve(this);
+    this.reservation = new Reservation(account).tiedTo(this);
     this.rows = new QuantizedRows(dimensions, this.reservation);
   }
 

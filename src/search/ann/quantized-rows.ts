@@ -4,8 +4,9 @@
  *   memory = i16 query | i32 products | rows
  *   row    = i8 elements, padded with zeros | f64 scale | f64 bias
  */
+
+import type { Reservation } from '../../runtime/memory/account.js';
 import { createKernel, ELEMENTS_PER_STEP } from './kernel.js';
-import type { Reservation } from './memory-budget.js';
 
 const PAGE_BYTES = 65_536;
 const TRAILER_BYTES = 16;

@@ -150,7 +150,12 @@ export class SlotSearch {
     await this.stored.readDocuments(
       keys,
       (document) => sortValueOf(field, document),
-      (values) => values.forEach((value, key) => void sortValues.set(key, value)),
+      (values) => {
+        for (const [key, value] of values) {
+          this.reader.reservation.grow(value?.length ?? 0);
+          sortValues.set(key, value);
+        }
+      },
     );
   }
 
@@ -219,7 +224,10 @@ export class SlotSearch {
   }
 
   private keep(key: string, loaded: Loaded): void {
-    this.loadedBytes += sizeOf(loaded) - sizeOf(this.documents.get(key) ?? {});
+    const addedBytes = sizeOf(loaded) - sizeOf(this.documents.get(key) ?? {});
+    // The result is copied once more when it is encoded.
+    this.reader.reservation.grow(2 * Math.max(0, addedBytes));
+    this.loadedBytes += addedBytes;
     this.documents.set(key, loaded);
     this.sortValues.set(key, loaded.sortValue);
     checkResultSize(this.loadedBytes);

@@ -15,6 +15,8 @@ import { postingsOf } from '../index/postings.js';
 import { IndexStatistics } from '../index/statistics.js';
 import type { RowRange } from '../index/terms.js';
 
+/** The approximate memory of a match. Every posting that a query reads is assumed to become one. */
+const MATCH_BYTES = 100;
 const FIRST_BATCH_SIZE = 128;
 const BATCH_SIZE_MAX = 2048;
 export const DOCUMENTS_PER_BATCH = 128;
@@ -49,6 +51,7 @@ export class StoredPostings implements PostingSource {
       await this.reader.sweep(next, to, count, (batch) => {
         ({ postings, next } = batch);
       });
+      this.reader.reservation.grow(postings.reduce((sum, [row]) => sum + row.length + MATCH_BYTES, 0));
       for (const [row, value] of postings) if (visit(row, value) === false) return;
       await this.pause();
     }

@@ -9,6 +9,8 @@
  *
  * In memory, a posting's *row* is the part after the area. Rows, terms, keys and values are latin1 strings.
  */
+import type { Reservation } from '../../runtime/memory/account.js';
+import type { MemoryTree } from '../../runtime/memory/tree.js';
 import { fromLatin1 } from '../../util/bytes.js';
 import type { View } from './txn.js';
 
@@ -112,6 +114,7 @@ export interface PostingReader {
   getCurrent(row: string): Promise<{ readonly value: string | undefined } | undefined>;
   /** Structures that are told about every change. They are discarded with the state, or when leadership ends. */
   readonly derived: Map<string, DerivedIndex>;
+  readonly memory: MemoryTree;
   monotonicMs(): number;
   /** Resolves when the promise does, or after the delay. */
   waitAtMost(promise: Promise<void>, delayMs: number): Promise<void>;
@@ -125,6 +128,8 @@ export interface IndexReader extends PostingReader {
   readonly changedKeys: Set<string>;
   /** Background work counts as a write only if it changes rows with this prefix. */
   rowPrefix: string;
+  /** The query's memory, which is released when it ends. */
+  readonly reservation: Reservation;
   /** Calls `read` on the current state, and again after each page fault. */
   withView<Result>(read: (view: View) => Result): Promise<Result>;
 }

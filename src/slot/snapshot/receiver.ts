@@ -127,7 +127,11 @@ export class SnapshotReceiver {
     this.bytes += bytes.length;
     // Copy the bytes, because the message may be a slice of a much larger buffer.
     const copy = Buffer.from(bytes);
+    const account = this.deps.env.memory.snapshots;
+    const release = (): void => account.add(-copy.length);
+    account.add(copy.length);
     this.enqueue(() => this.write(sequence, copy));
+    this.work.then(release, release);
   }
 
   private onEnd(sequence: number, rows: number, checksum: number): void {

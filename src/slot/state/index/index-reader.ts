@@ -1,5 +1,8 @@
 /** Gives queries and background work access to a slot's postings and documents, in time slices. */
+
 import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../../runtime/env.js';
+import { Reservation } from '../../../runtime/memory/account.js';
+import type { MemoryTree } from '../../../runtime/memory/tree.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
 import { toLatin1 } from '../../../util/bytes.js';
 import {
@@ -98,6 +101,10 @@ export class SlotPostingReader implements PostingReader {
     return values?.map((value, at) => ({ name: rows[at]!, value: value && toLatin1(value) }));
   }
 
+  get memory(): MemoryTree {
+    return this.slot.env.memory;
+  }
+
   monotonicMs(): number {
     return this.slot.env.monotonicMs();
   }
@@ -126,6 +133,7 @@ export class SlotPostingReader implements PostingReader {
 
 class SlotIndexReader extends SlotPostingReader implements IndexReader {
   readonly changedKeys = new Set<string>();
+  readonly reservation = new Reservation(this.memory.queries);
   rowPrefix = '';
 
   constructor(
@@ -168,5 +176,6 @@ export async function runIndexTask(slot: IndexedSlot, task: IndexTask, nowMs: nu
     throw error;
   } finally {
     queries.delete(reader);
+    reader.reservation.release();
   }
 }

@@ -6,11 +6,15 @@
  * give it back. While the pool is full, the admission policy (`slot/state/pool/doorkeeper.ts`) applies to all
  * slots, even those below their share.
  *
- * Invariant: `heldBytes` is the sum of the usage that the members last reported.
+ * Invariant: the pool's account is the sum of the usage that the members last reported. The pool gets what the
+ * node's other accounts leave free, up to `poolBytes`.
  *
  * Dirty data has a separate limit (see `Checkpointer`), and `slot/state/slot-state.ts` chooses which records
  * to evict.
  */
+
+import type { Cache } from '../../../runtime/memory/account.js';
+import { MemoryTree } from '../../../runtime/memory/tree.js';
 import { Doorkeeper } from './doorkeeper.js';
 import { InlineReads } from './inline-reads.js';
 import type { CachePolicy } from './record-cache.js';
@@ -26,22 +30,45 @@ const RESERVE_RATIO = 1 / 64;
 const FULL_RATIO = 0.85;
 /** The fraction of a slot's share that its key filter may use. */
 const FILTER_RATIO = 0.25;
+/** The fraction of `poolBytes` that other accounts cannot take. */
+const FLOOR_RATIO = 0.25;
 
-export class SharedPool {
+export class SharedPool implements Cache {
   readonly inlineReads: InlineReads;
   private readonly doorkeeper = new Doorkeeper();
   private readonly members = new Set<PoolMember>();
-  private heldBytes = 0;
-  /** Slots above their share are not asked to shrink again until `heldBytes` reaches this value. */
+  /** Slots above their share are not asked to shrink again until the excess reaches this value. */
   private nextShrinkAtBytes = 0;
 
   /** `poolBytes` can change at run time. Any excess is evicted on the next load. */
-  constructor(private readonly settings: { readonly poolBytes: number; readonly inlineReadMicros?: number }) {
+  constructor(
+    private readonly settings: { readonly poolBytes: number; readonly inlineReadMicros?: number },
+    private readonly memory = new MemoryTree(),
+  ) {
+    memory.root.cache = this;
     this.inlineReads = new InlineReads(settings);
   }
 
+  private get heldBytes(): number {
+    return this.memory.pool.usedBytes;
+  }
+
   private get bytesMax(): number {
-    return this.settings.poolBytes;
+    const { poolBytes } = this.settings;
+    const { limitBytes, usedBytes } = this.memory.root;
+    return Math.max(FLOOR_RATIO * poolBytes, Math.min(poolBytes, limitBytes - usedBytes + this.heldBytes));
+  }
+
+  private get excessBytes(): number {
+    return this.heldBytes - this.bytesMax * (1 - RESERVE_RATIO);
+  }
+
+  get reclaimableBytes(): number {
+    return Math.max(0, this.heldBytes - FLOOR_RATIO * this.settings.poolBytes);
+  }
+
+  get filterBytesMax(): number {
+    return (FILTER_RATIO * this.settings.poolBytes) / Math.max(1, this.members.size);
   }
 
   get shareBytes(): number {
@@ -60,31 +87,38 @@ export class SharedPool {
 
   /** Called when a key enters the pool. Returns true if it should stay there after it has been used. */
   admits(name: string): boolean {
-    return this.heldBytes < FULL_RATIO * this.bytesMax || this.doorkeeper.isRepeatedMiss(name, this.bytesMax);
+    return (
+      this.heldBytes < FULL_RATIO * this.bytesMax ||
+      this.doorkeeper.isRepeatedMiss(name, this.settings.poolBytes)
+    );
   }
 
   leave(member: PoolMember): void {
-    if (this.members.delete(member)) this.heldBytes -= member.heldBytes;
+    if (this.members.delete(member)) this.memory.pool.add(-member.heldBytes);
   }
 
   /** Records how many bytes a member holds, and returns how many it may hold. */
   reportUsage(member: PoolMember, heldBytes: number): number {
     if (!this.members.has(member)) return heldBytes;
-    this.heldBytes += heldBytes - member.heldBytes;
-    member.heldBytes = heldBytes;
-    const excess = this.heldBytes - this.bytesMax * (1 - RESERVE_RATIO);
+    const change = Math.max(0, Math.ceil(heldBytes)) - member.heldBytes;
+    member.heldBytes += change;
+    this.memory.pool.add(change);
+    this.memory.pool.limitBytes = this.bytesMax;
+    const excess = this.excessBytes;
     if (excess <= 0) {
       this.nextShrinkAtBytes = 0;
       return heldBytes;
     }
     const { shareBytes } = this;
     if (heldBytes > shareBytes) return Math.max(shareBytes, heldBytes - excess);
-    if (this.heldBytes >= this.nextShrinkAtBytes) this.requestShrink(shareBytes);
+    this.shrink();
     return heldBytes;
   }
 
-  private requestShrink(shareBytes: number): void {
-    this.nextShrinkAtBytes = this.heldBytes + this.bytesMax * RESERVE_RATIO;
+  shrink(): void {
+    const { excessBytes, shareBytes } = this;
+    if (excessBytes < this.nextShrinkAtBytes) return;
+    this.nextShrinkAtBytes = excessBytes + this.bytesMax * RESERVE_RATIO;
     for (const member of this.members) if (member.heldBytes > shareBytes) member.shrink();
   }
 }
@@ -104,7 +138,7 @@ export class PoolMember implements CachePolicy {
   }
 
   get filterBytesMax(): number {
-    return FILTER_RATIO * this.shareBytes;
+    return this.pool.filterBytesMax;
   }
 
   admits(name: string): boolean {
