@@ -1,4 +1,5 @@
 /** `npm run bench -- [NAME] [OPTIONS]`: runs one benchmark and exits with the code for its verdict. */
+
 import { isUsageError, parseArgs } from './arguments.js';
 import { runDrops, runFailover } from './availability/failover.js';
 import { runIdle } from './availability/idle.js';
@@ -7,6 +8,7 @@ import { runBackground } from './capacity/background.js';
 import { runBackup } from './capacity/backup.js';
 import { runCapacity } from './capacity/capacity.js';
 import { runEviction } from './capacity/eviction.js';
+import { runMemory } from './capacity/memory.js';
 import { runRebalance } from './capacity/rebalance.js';
 import { runReclaim } from './capacity/reclaim.js';
 import { runScale } from './capacity/scale.js';
@@ -69,6 +71,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   search: [runSearch, 'selective queries compared with reads, and the cost of indexing'],
   rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
   backup: [runBackup, 'back up 10 GB under writes, through a split, a kill and an outage of the store'],
+  memory: [runMemory, 'peak memory of nodes with 512 MiB under all kinds of large requests'],
   soak: [runSoak, 'check that memory, file handles and disk usage stay flat for an hour'],
   'update-readme': [updateReadme, 'copy the tables in bench/out/ into bench/README.md'],
 };

@@ -191,8 +191,9 @@ export class Coordinator {
     const replies = await this.table.send(kind, to, encodeMessage(message));
     return replies.map((reply) => {
       if (reply.kind !== 'bulk' && reply.kind !== 'latin1')
-      throw new CommandError(reply.kind === 'error' ? reply.text : 'ERR unexpected reply from a slot');
-      if (message.kind === 'query') this.memory.grow((reply.kind === 'bulk' ? reply.bytes : reply.text).length);
+        throw new CommandError(reply.kind === 'error' ? reply.text : 'ERR unexpected reply from a slot');
+      if (message.kind === 'query')
+        this.memory.grow((reply.kind === 'bulk' ? reply.bytes : reply.text).length);
       return fromReply<Value>(reply);
     });
   }

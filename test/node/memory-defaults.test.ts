@@ -19,7 +19,7 @@ const LARGEST = nodeConfigSchema.parse({});
  * Settings whose value does not add to a node's memory: disk space, a rate, or the size of the largest single
  * request.
  */
-const NOT_MEMORY = /^(logTail|snapshotLog|snapshotBytesPer|binlog|segment|free|split|proposal|protoMax)/;
+const NOT_MEMORY = /^(logTail|snapshotLog|\w+BytesPer|binlog|segment|free|split|proposal|protoMax)/;
 
 test('the budgets of a node fit into its container and its heap', () => {
   for (const mib of [256, 512, 1024, 2048, 4096])

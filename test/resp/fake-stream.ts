@@ -86,6 +86,7 @@ export type Script = (requests: ReceivedRequest, connection: Connection) => 'res
 export function createHarness(
   limits: Partial<ConnectionLimits> = {},
   script: Script = () => undefined,
+  memory = new ClientMemory(realEnv),
 ): ConnectionHarness {
   const stream = new FakeStream();
   const requests: ReceivedRequest[] = [];
@@ -118,7 +119,7 @@ export function createHarness(
       remoteAddress: '127.0.0.1:50000',
       localAddress: '127.0.0.1:9221',
       limits: { ...DEFAULT_CONNECTION_LIMITS, ...limits },
-      memory: new ClientMemory(realEnv),
+      memory,
       scheduler: new FairScheduler((run) => void deferred.push(run)),
       onOutputLimit: (_connection, reason) => void disconnectReasons.push(reason),
     },

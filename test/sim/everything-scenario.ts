@@ -43,6 +43,7 @@ export function simulateEverything(
     await sim.scheduler.settle(run, RUN_US_MAX, 'the workload');
     if (backups) await sim.scheduler.settle(backups.finish(), RUN_US_MAX, 'the restores');
     await compareAtRest(sim, target);
+    await sim.scheduler.settle(target.drain(), RUN_US_MAX, 'jobs and memory');
     sim.counted('commands done', sim.counters.get('operations done'));
     return 0;
   });
@@ -251,6 +252,21 @@ export class SimTarget implements Target {
       isHealthy() && areOperationsDone(sim.placement) && sim.hasConverged() && pending().length === 0;
     if (!(await this.until(isSettled, SETTLE_MS_MAX, 10)))
       throw new Error(`waited ${SETTLE_MS_MAX} ms for the cluster to settle: ${pending().join(', ')}`);
+  }
+
+  /** Waits until each node has been seen without jobs, and without memory in its transient accounts. */
+  async drain(): Promise<void> {
+    for (const { proc, number } of this.sim.machines) {
+      const { memory, jobs } = proc!;
+      const left = (): readonly object[] => [
+        ...[memory.clients, memory.peers]
+          .flatMap((account) => memory.list(account))
+          .filter(({ usedBytes }) => usedBytes > 0),
+        ...jobs.list(),
+      ];
+      if (!(await this.until(() => left().length === 0, SETTLE_MS_MAX, 10)))
+        throw new Error(`node ${number} still has jobs or memory: ${JSON.stringify(left())}`);
+    }
   }
 
   private get manager(): Manager {

@@ -1,6 +1,6 @@
 /** The Prometheus metrics of the memory accounts. */
 import { Counter, Gauge, type Registry } from 'prom-client';
-import type { MemoryTree } from '../../runtime/memory/tree.js';
+import type { AccountStatus } from '../../runtime/memory/tree.js';
 
 const METRICS = [
   [Gauge, 'used_bytes', 'usedBytes', 'Memory in each account, including its children'],
@@ -13,11 +13,11 @@ const METRICS = [
   ],
 ] as const;
 
-export function registerMemoryMetrics(registry: Registry, memory: MemoryTree): void {
+export function registerMemoryMetrics(registry: Registry, list: () => readonly AccountStatus[]): void {
   for (const [Metric, suffix, field, help] of METRICS) {
     const collect = (): void => {
       metric.reset();
-      for (const status of memory.list()) metric.labels(status.name, status.parent).inc(status[field]);
+      for (const status of list()) metric.labels(status.name, status.parent).inc(status[field]);
     };
     const labelNames = ['account', 'parent'];
     const metric = new Metric({

@@ -55,7 +55,7 @@ export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: Maint
   healthMetrics(metric, node);
   clockMetrics(metric, node);
   poolMetrics(metric, node);
-  registerMemoryMetrics(registry, node.router.env.memory);
+  registerMemoryMetrics(registry, () => node.router.env.memory.list());
   registerLimitMetrics(registry, node);
   metric('requests_outstanding', 'Number of accepted requests that are awaiting a reply', () =>
     sum((slot) => slot.requests.outstanding),
