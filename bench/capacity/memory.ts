@@ -29,6 +29,7 @@ export async function runMemory(args: readonly string[]): Promise<Verdict> {
   const cluster = await TalusCluster.start({ args: ['--slots', `${SLOTS}`], environment });
   try {
     await prepare(cluster);
+    report.line(`loaded the data in ${process.uptime().toFixed(0)} s`);
     const pids = cluster.pids();
     const signal = AbortSignal.timeout(1000 * Number(values.seconds));
     setMaxListeners(0, signal);
@@ -50,7 +51,7 @@ export async function runMemory(args: readonly string[]): Promise<Verdict> {
 }
 
 async function prepare(cluster: TalusCluster): Promise<void> {
-  await cluster.talus('table', 'create', 'moved', '--replicas', '1');
+  await cluster.talusOutput('table', 'create', 'moved', '--replicas', '1');
   await settledLeaders(cluster.addresses[0]!, SLOTS);
   const client = await cluster.connect(1, 60_000);
   await loadData(client);
@@ -90,7 +91,7 @@ async function moveReplica(cluster: TalusCluster, signal: AbortSignal): Promise<
       `node-${from}`,
 
       `node-${to}`,
-      '--wait',
+      '--timeout', '30',
     );
 }
 
