@@ -1,16 +1,18 @@
 /**
  * `npm run bench -- storage`: data larger than memory, restarts, large collections and snapshots.
  *
- *     --only cold,restart,rank,drop,install   run only these scenarios
+ *     --only cold,restart,rank,drop,churn,install   run only these scenarios
  *     --scale 0.1     scale the data and the buffer pool, but not the thresholds
  *     --directory D   keep the data of `cold` and `restart` in D for the next run
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from '../arguments.js';
 import { EXIT, Report, type Verdict } from '../report.js';
 import { type Row, startTable } from '../results.js';
+import { runChurn } from './churn.js';
 import { runCold, runRestart } from './cold.js';
 import { runDrop } from './drop.js';
 import { runInstall } from './install.js';
@@ -31,6 +33,7 @@ const SCENARIOS: Readonly<Record<string, (bench: StorageBench) => Promise<void>>
   restart: runRestart,
   rank: runRank,
   drop: runDrop,
+  churn: runChurn,
   install: runInstall,
 };
 

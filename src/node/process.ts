@@ -126,7 +126,7 @@ export type StartManager = (node: BuiltInManagerDeps) => Promise<{ close(): Prom
 export async function runNode(
   config: NodeConfig,
   notes: readonly string[] = [],
-  disk = realDisk(config),
+  disk?: NodeDisk,
   startManager?: StartManager,
 ): Promise<void> {
   const stopped = waitForStopSignal();
@@ -155,7 +155,14 @@ export async function runNode(
   };
   process.on('uncaughtException', fatal);
   process.on('unhandledRejection', fatal);
-  const nodeProcess = new NodeProcess(config, env, disk, fatal, directory.setLogLevel, startManager);
+  const nodeProcess = new NodeProcess(
+    config,
+    env,
+    disk ?? realDisk(config, env),
+    fatal,
+    directory.setLogLevel,
+    startManager,
+  );
   try {
     await nodeProcess.start(boot);
   } catch (error) {
@@ -170,10 +177,14 @@ export async function runNode(
 }
 
 /** Returns the node's storage on the real file system and LevelDB, as opposed to the simulator's. */
-export function realDisk({ dataDir, poolBytes }: NodeConfig): NodeDisk {
-  const options = { openFilesMax: openTablesMax(poolBytes), writeBufferBytes: writeBufferBytes(poolBytes) };
+export function realDisk({ dataDir, poolBytes, freeBytesMin }: NodeConfig, env?: Env): NodeDisk {
+  const options = {
+    openFilesMax: openTablesMax(poolBytes),
+    writeBufferBytes: writeBufferBytes(poolBytes),
+    freeBytesMin,
+  };
   return {
-    files: nodeFiles(dataDir),
+    files: nodeFiles(dataDir, { jobs: env?.jobs }),
     engine: (env, fatal) => createEngineOpener(dataDir, options, env, fatal),
   };
 }

@@ -12,7 +12,7 @@
  *
  * A sample is taken whenever the binlog has grown by a small fraction of the watermark, and also on a timer.
  * The timer is short enough that even a fast writer, such as another process or the storage engine, cannot
- * reach the reserve unnoticed. To prevent flapping, a state is left only when free space is 25% above its
+ * reach the reserve unnoticed. To prevent flapping, a state is left only when free space is somewhat above its
  * threshold.
  */
 import { DiskFull, isDiskFull } from './disk-full.js';
@@ -26,7 +26,8 @@ export const DISK_FULL = 3;
 export type DiskState = typeof DISK_OK | typeof DISK_LOW | typeof DISK_CRITICAL | typeof DISK_FULL;
 
 export const CRITICAL_FRACTION = 0.5;
-const HYSTERESIS_FACTOR = 1.25;
+/** The margin for `DISK_LOW` is small, because users have to delete that much before they can write again. */
+const HYSTERESIS_FACTORS = { [DISK_LOW]: 1.05, [DISK_CRITICAL]: 1.25 };
 const SAMPLE_BYTES_MAX = 16 * 1024 * 1024;
 const SAMPLE_BYTES_MIN = 64 * 1024;
 /** Number of samples taken between the watermark and a full disk, assuming that only the binlog grows. */
@@ -85,8 +86,8 @@ export class DiskSpaceMonitor {
     else this.level = this.isBelow(DISK_LOW, this.freeBytesMin) ? DISK_LOW : DISK_OK;
   }
 
-  private isBelow(level: DiskState, watermarkBytes: number): boolean {
-    return this.freeBytes < watermarkBytes * (this.level >= level ? HYSTERESIS_FACTOR : 1);
+  private isBelow(level: keyof typeof HYSTERESIS_FACTORS, watermarkBytes: number): boolean {
+    return this.freeBytes < watermarkBytes * (this.level >= level ? HYSTERESIS_FACTORS[level] : 1);
   }
 }
 

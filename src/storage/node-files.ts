@@ -19,9 +19,11 @@
  * The zeros never overwrite appended data. They start at or after the end of the append in progress, and an
  * append that would reach into zeros that are still being written waits for them.
  */
+
 import { constants, read, readSync, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import type { JobScheduler } from '../runtime/jobs/scheduler.js';
 import { toSmi } from '../util/bytes.js';
 import { syncDirectory } from '../util/sync-directory.js';
 import { isDiskFull, SyncFailed } from './disk-full.js';
@@ -36,6 +38,8 @@ export interface NodeFilesOptions {
   readonly sync?: 'onWrite' | 'onCall';
   /** Number of zero bytes to preallocate ahead of the end of a file. 0 disables preallocation. */
   readonly zerosAheadBytes?: number;
+  /** With a scheduler, the space of large deleted files is freed gradually. */
+  readonly jobs?: JobScheduler | undefined;
 }
 
 const ZEROS_AHEAD_BYTES = 1024 * 1024;
@@ -51,7 +55,7 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
   const sync = options.sync ?? (process.platform === 'linux' ? 'onWrite' : 'onCall');
   const zerosAheadBytes = options.zerosAheadBytes ?? ZEROS_AHEAD_BYTES;
   const freeBytes = createFreeSpaceProbe(root);
-  const deletion = new PacedDeletion(freeBytes);
+  const deletion = options.jobs && new PacedDeletion(options.jobs, freeBytes);
   const openToAppend = async (path: string, flags: number): Promise<AppendFile> => {
     const syncFlag = sync === 'onWrite' ? constants.O_DSYNC : 0;
     const handle = await open(resolvePath(path), constants.O_WRONLY | syncFlag | flags);
@@ -79,7 +83,7 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
     },
     readFile: (path) => undefinedIfMissing(readRange(resolvePath(path), 0, Number.POSITIVE_INFINITY)),
     writeFileAtomic: (path, bytes) => replaceFile(resolvePath(path), bytes),
-    remove: (path) => deletion.remove(resolvePath(path)),
+    remove: (path) => deletion?.remove(resolvePath(path)) ?? unlink(resolvePath(path)),
     syncDirectory: (directory) =>
       wrapSyncError(resolvePath(directory), syncDirectory(resolvePath(directory))),
     freeBytes,

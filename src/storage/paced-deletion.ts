@@ -6,10 +6,10 @@
  * steps in the background. If the process exits first, the file system frees the rest.
  */
 import { type FileHandle, open, unlink } from 'node:fs/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
+import type { Job } from '../runtime/jobs/job.js';
+import type { JobScheduler } from '../runtime/jobs/scheduler.js';
 
 const STEP_BYTES = 1024 * 1024;
-const STEP_PAUSE_MS = 10;
 /** Smaller files are freed at once. */
 export const PACED_BYTES_MIN = 8 * STEP_BYTES;
 /** So are files that are deleted while this much is waiting to be freed. */
@@ -22,7 +22,10 @@ export class PacedDeletion {
   /** Resolves when all files that were deleted so far have been freed. */
   idle: Promise<void> = Promise.resolve();
 
-  constructor(private readonly freeBytes: () => Promise<number>) {}
+  constructor(
+    private readonly jobs: JobScheduler,
+    private readonly freeBytes: () => Promise<number>,
+  ) {}
 
   /** Resolves when the name is gone. The caller must have closed the file. */
   async remove(path: string): Promise<void> {
@@ -50,13 +53,18 @@ export class PacedDeletion {
 
   /** Never rejects. After a failed truncation, closing the file frees the rest of it. */
   private async shrink(handle: FileHandle, sizeBytes: number): Promise<void> {
-    const truncateInSteps = async (): Promise<void> => {
+    const truncateInSteps = async (job: Job): Promise<void> => {
       for (let bytes = sizeBytes - STEP_BYTES; bytes > 0; bytes -= STEP_BYTES) {
-        await sleep(STEP_PAUSE_MS);
         await handle.truncate(bytes);
+        // The blocks are freed at the next sync, which would otherwise be that of a client's write.
+        await handle.datasync();
+        job.progress(sizeBytes - bytes, sizeBytes);
+        await job.yield();
       }
     };
-    await Promise.allSettled([truncateInSteps().finally(() => handle.close())]);
+    const debt = (): number => Math.min(1, this.backlogBytes / BACKLOG_BYTES_MAX);
+    const truncated = this.jobs.run({ kind: 'file-deletion', debt }, truncateInSteps);
+    await Promise.allSettled([truncated.finally(() => handle.close())]);
     this.backlogBytes -= sizeBytes;
   }
 }

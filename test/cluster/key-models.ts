@@ -27,7 +27,7 @@ const ITEMS_MAX = 300;
 const PADDING = '.'.repeat(60);
 /** Items pushed to a large key per command, and the length at which the key is deleted. */
 const LARGE_PUSH = 40;
-const LARGE_ITEMS = 240;
+const LARGE_ITEMS = 400;
 
 let unique = 0;
 const uniqueValue = (): string => `${++unique}${PADDING}`;

@@ -1,9 +1,11 @@
 /** Tests a node's part of `talus compact`: concurrent requests, and a shutdown during the compaction. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualCompaction } from '../../src/node/disk/manual-compaction.js';
 import type { CompactionProgress } from '../../src/rpc/services/storage-service.js';
 import { silentLog } from '../../src/runtime/env.js';
+import { JobScheduler } from '../../src/runtime/jobs/scheduler.js';
 
 /** Returns a compaction of a fake node. Each engine compaction runs until its entry in `finish` is called. */
 function setUp() {
@@ -15,8 +17,9 @@ function setUp() {
     checkpointer: { runRound: async () => {}, compact: () => new Promise<void>((done) => finish.push(done)) },
     replicas: { all: [] },
   };
+  const clock = { monotonicMs: () => 0, defer: queueMicrotask, after: () => ({ cancel: () => {} }) };
   const compaction = new ManualCompaction({
-    env: { log: silentLog, after: () => ({ cancel: () => {} }) },
+    env: { ...clock, log: silentLog, jobs: new JobScheduler(clock) },
     node: () => node,
     measureDiskUsage: async () => node.binlog.sizeBytes,
     backupsNeedLog: () => false,

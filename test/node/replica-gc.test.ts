@@ -283,6 +283,7 @@ test('an undesired replica queries the known leader and other members in turn, a
     'no queries are sent while the replica is desired or its table is only missing',
   );
   desired = [1, 2, 3];
+  await harness.setDesired(members());
   await harness.clock.pass(10_000);
   assert.deepEqual(new Set(queried), new Set([1, 2, 3]));
   assert.ok(queried.filter((nodeId) => nodeId === 3).length > queried.length / 3);

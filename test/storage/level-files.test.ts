@@ -20,7 +20,7 @@ import {
   tableBytes,
 } from '../../src/storage/engine/level-check.js';
 import { encodeLevelLog } from '../../src/storage/engine/level-encoder.js';
-import { LevelFiles } from '../../src/storage/engine/level-files.js';
+import { LevelFiles, tableOptionsFor } from '../../src/storage/engine/level-files.js';
 import {
   currentManifestName,
   readManifest,
@@ -155,7 +155,7 @@ test('large ranges are compacted in bounded slices without gaps, the most recent
     Buffer.from([0, 0, 0, prefix, mebibytes >> 8, mebibytes]);
   const size = async ({ from, to }: EngineRange): Promise<number> =>
     (to.readUInt16BE(4) - from.readUInt16BE(4)) * MIB;
-  const deleted = new DeletedRanges();
+  const deleted = new DeletedRanges('never saved');
   for (const at of [500, 0, 1000]) deleted.add(key(1, at));
   deleted.countWritten(1024 * MIB);
   for (const at of [300, 100]) deleted.add(key(2, at));
@@ -185,4 +185,40 @@ test("the placement manager's store starts a new MANIFEST as it is written to, a
   store = await EmbeddedStore.open(path, env);
   for (const key of ['a', 'b', 'c']) assert.equal((await store.get(key))?.value, key.repeat(60));
   await store.close();
+});
+
+test('deletions are compacted after a restart without a request, and a corrupt record of them is ignored', async (t) => {
+  const path = temporaryDirectory(t);
+  const rows = Array.from({ length: 6000 }, (_, row) => row);
+  const deletions = rows.map((row): EngineWrite => ({ kind: 'delete', key: rowKey(row) }));
+  // Closing saves nothing, so it is the same as a kill.
+  for (const batch of [rows.map((row) => putRow(row, randomBytes(200))), deletions]) {
+    const { engine } = await openEngineDirectory(path);
+    await engine.write(batch, SYNCED);
+    await engine.close();
+  }
+  let { engine } = await openEngineDirectory(path);
+  assert.ok((await tableBytes(path)) > MIB);
+  while (await engine.reclaimSpace!('worthwhile'));
+  await engine.close();
+  assert.ok((await tableBytes(path)) < 10 * KIB);
+  await writeFile(join(path, 'DELETED'), 'not a list of ranges');
+  ({ engine } = await openEngineDirectory(path));
+  assert.equal(await engine.reclaimSpace!('deleted'), false);
+  await engine.close();
+});
+
+test('table files grow with the database, as far as the reserved space allows', async (t) => {
+  const fileMib = (gib: number): number =>
+    tableOptionsFor(gib * 1024 * MIB, { freeBytesMin: 256 * MIB }).maxFileSize / MIB;
+  assert.deepEqual([16, 64, 256, 1024, 4096].map(fileMib), [2, 4, 8, 16, 16]);
+  const path = temporaryDirectory(t);
+  const { engine } = await openEngineDirectory(path, { writeBufferBytes: MIB, tableFilesTarget: 1 });
+  for (let row = 0; row < 24; row++)
+    await engine.write([putRow((row * 7) % 24, randomBytes(MIB / 2))], SYNCED);
+  await engine.reclaimSpace!('all');
+  assert.equal((await readAllRows(engine, EVERYTHING)).length, 24);
+  await engine.close();
+  const files = filterTableFiles(await listFileNames(path)).length;
+  assert.ok(files <= 4, `12 MiB in ${files} files`);
 });

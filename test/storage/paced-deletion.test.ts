@@ -13,8 +13,11 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { silentLog } from '../../src/runtime/env.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
 import { PACED_BYTES_MIN, PacedDeletion } from '../../src/storage/paced-deletion.js';
 
+const { jobs } = systemEnv(silentLog);
 const PLENTY_OF_SPACE = async () => 2 ** 40;
 
 /** Creates a file, and keeps it open so that its size can be read after it has been deleted. */
@@ -32,7 +35,7 @@ function createFile(t: TestContext, bytes: number) {
 
 test('a large file loses its name first, and is then truncated', async (t) => {
   const { path, size } = createFile(t, PACED_BYTES_MIN);
-  const deletion = new PacedDeletion(PLENTY_OF_SPACE);
+  const deletion = new PacedDeletion(jobs, PLENTY_OF_SPACE);
   await deletion.remove(path);
   assert.equal(existsSync(path), false);
   assert.equal(size(), PACED_BYTES_MIN);
@@ -43,7 +46,7 @@ test('a large file loses its name first, and is then truncated', async (t) => {
 test('a file that has another hard link is not truncated', async (t) => {
   const { path } = createFile(t, PACED_BYTES_MIN);
   linkSync(path, `${path}.copy`);
-  const deletion = new PacedDeletion(PLENTY_OF_SPACE);
+  const deletion = new PacedDeletion(jobs, PLENTY_OF_SPACE);
   await deletion.remove(path);
   await deletion.idle;
   assert.equal(statSync(`${path}.copy`).size, PACED_BYTES_MIN);
@@ -51,7 +54,7 @@ test('a file that has another hard link is not truncated', async (t) => {
 
 test('deletion is not paced while disk space is low', async (t) => {
   const { path, size } = createFile(t, PACED_BYTES_MIN);
-  const deletion = new PacedDeletion(async () => 1000);
+  const deletion = new PacedDeletion(jobs, async () => 1000);
   await deletion.remove(path);
   await deletion.idle;
   assert.deepEqual([existsSync(path), size()], [false, PACED_BYTES_MIN]);
@@ -59,5 +62,7 @@ test('deletion is not paced while disk space is low', async (t) => {
 
 test('deleting a missing file fails with ENOENT', async (t) => {
   const { path } = createFile(t, 1);
-  await assert.rejects(new PacedDeletion(PLENTY_OF_SPACE).remove(`${path}.missing`), { code: 'ENOENT' });
+  await assert.rejects(new PacedDeletion(jobs, PLENTY_OF_SPACE).remove(`${path}.missing`), {
+    code: 'ENOENT',
+  });
 });

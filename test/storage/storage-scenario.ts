@@ -38,7 +38,8 @@ async function tell(world: SimCluster, workload: Workload, from: () => void): Pr
   await world.start();
   from();
   await writeCommands(world, workload, 1, [
-    ['RPUSH', 'list', ...numbered(40, LONG)],
+    // Only this key has too many pages for a checkpoint to delete them directly.
+    ['RPUSH', 'list', ...numbered(MANY, LONG)],
     ['HSET', 'hash', ...numbered(2 * MANY)],
     ['SADD', 'set', ...numbered(MANY)],
     ['ZADD', 'zset', ...numbered(MANY).flatMap((member, i) => [String(i % 7), member])],

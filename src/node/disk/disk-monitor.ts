@@ -11,17 +11,18 @@ import type { TransferOrder } from '../../cluster/topology.js';
 import type { MemberId } from '../../raft/message.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Env, Timer } from '../../runtime/env.js';
+import { RecurringJob } from '../../runtime/jobs/recurring-job.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { Binlog } from '../../storage/binlog/binlog.js';
-import { DISK_OK, type DiskState } from '../../storage/disk-space.js';
+import { DISK_FULL, DISK_OK, type DiskState } from '../../storage/disk-space.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { Replicas } from '../replicas/replicas.js';
 import { startLeadershipTransfer } from '../topology/members.js';
 
 export interface DiskMonitorDeps {
   readonly env: Env;
-  readonly binlog: Pick<Binlog, 'purge' | 'sampleDiskState' | 'sampleAfterMs' | 'stats'>;
+  readonly binlog: Pick<Binlog, 'purge' | 'rotate' | 'sampleDiskState' | 'sampleAfterMs' | 'stats'>;
   readonly replicas: Pick<Replicas, 'all' | 'get' | 'diskPressure'>;
   readonly checkpointer: Pick<Checkpointer, 'runRound' | 'setDiskLow'>;
   readonly node: {
@@ -33,7 +34,7 @@ export interface DiskMonitorDeps {
   readonly fatal: (reason: unknown) => void;
 }
 
-/** Interval between checkpoints while disk space is low. Each checkpoint round also collects garbage. */
+/** Interval between checkpoints while disk space is low. Each checkpoint round also wakes garbage collection. */
 const CHECKPOINT_INTERVAL_MS = 1000;
 /**
  * Minimum time between two leadership transfer attempts for a slot. A slot accepts no proposals during a
@@ -47,6 +48,10 @@ const TRANSFER_INTERVAL_MS = 5000;
  */
 const BUSY_BYTES = 4 * 1024 * 1024;
 const BUSY_SAMPLE_MS = 250;
+/** The debt of the purge reaches 1 when this much has been written since it last ran. */
+const UNPURGED_BYTES_MAX = 64 * 1024 * 1024;
+/** While disk space is low, a segment is closed at this size. The log of deletions can be as large as what they free. */
+const LOW_DISK_SEGMENT_BYTES = 1024 * 1024;
 
 /** Log messages, indexed by `DiskState`. */
 const SPACE_MESSAGES: readonly string[] = [
@@ -73,13 +78,26 @@ export function sampleSpaceDuringStart({ env, binlog }: Pick<DiskMonitorDeps, 'e
 export class DiskMonitor {
   private timer: Timer | undefined;
   private closed = false;
-  /** The total bytes written to the binlog as of the last sample. */
+  /** The total bytes written to the binlog as of the last sample, purge and rotation. */
   private writtenBytes = 0;
+  private purgedAtBytes = 0;
+  private rotatedAtBytes = Number.NEGATIVE_INFINITY;
+  private readonly purge: RecurringJob;
   private lastCheckpointMs = Number.NEGATIVE_INFINITY;
   /** Time of the last leadership transfer attempt, by replica id. */
   private readonly lastTransferMs = new Map<number, number>();
 
-  constructor(private readonly deps: DiskMonitorDeps) {}
+  constructor(private readonly deps: DiskMonitorDeps) {
+    const debt = (): number =>
+      deps.replicas.diskPressure.localSpace === DISK_OK
+        ? Math.min(1, (this.writtenBytes - this.purgedAtBytes) / UNPURGED_BYTES_MAX)
+        : 1;
+    const purge = (): Promise<void> => {
+      this.purgedAtBytes = this.writtenBytes;
+      return deps.binlog.purge();
+    };
+    this.purge = new RecurringJob(deps.env, { kind: 'binlog-purge', debt }, purge, deps.fatal);
+  }
 
   start(): void {
     void this.sample();
@@ -88,6 +106,7 @@ export class DiskMonitor {
   close(): void {
     this.closed = true;
     this.timer?.cancel();
+    void this.purge.close();
   }
 
   /**
@@ -104,12 +123,12 @@ export class DiskMonitor {
   }
 
   private async sample(): Promise<void> {
-    const { env, binlog, fatal } = this.deps;
+    const { env, binlog } = this.deps;
     const space = await binlog.sampleDiskState();
     if (this.closed) return;
     this.updateSpace(space);
     this.deps.checkpointer.setDiskLow(space !== DISK_OK);
-    void binlog.purge().catch(fatal);
+    this.purge.wake();
     if (space !== DISK_OK) this.reclaimSpace();
     const isBusy = binlog.stats.bytes - this.writtenBytes >= BUSY_BYTES;
     this.writtenBytes = binlog.stats.bytes;
@@ -128,13 +147,27 @@ export class DiskMonitor {
   }
 
   private reclaimSpace(): void {
-    const { env, checkpointer, replicas } = this.deps;
+    const { env, replicas, fatal } = this.deps;
     const nowMs = env.monotonicMs();
     if (nowMs - this.lastCheckpointMs >= CHECKPOINT_INTERVAL_MS) {
       this.lastCheckpointMs = nowMs;
-      void checkpointer.runRound();
+      this.releaseLog().catch(fatal);
     }
     for (const slot of replicas.all) if (slot.isLeader) this.moveLeadershipAway(slot);
+  }
+
+  /** Lets the next purge delete all of the log that no reachable follower needs. */
+  private async releaseLog(): Promise<void> {
+    const { binlog, checkpointer, replicas } = this.deps;
+    if (
+      replicas.diskPressure.localSpace < DISK_FULL &&
+      this.writtenBytes - this.rotatedAtBytes >= LOW_DISK_SEGMENT_BYTES
+    ) {
+      this.rotatedAtBytes = this.writtenBytes;
+      await binlog.rotate();
+    }
+    await checkpointer.runRound();
+    if (!this.closed) for (const slot of replicas.all) slot.releaseLogTail();
   }
 
   /**

@@ -2,18 +2,21 @@
  * Lifecycle of a node's storage engine (LevelDB): the engine is opened if its directory is intact, replaced
  * if it is corrupt, and scrubbed while it runs.
  *
- * The table files (SSTables) of a large engine are verified in the background after it has opened: slowly,
+ * The table files (SSTables) of a large engine are verified in the background after it has opened:
  * one at a time, and each only once. Tables written by this process are not verified. A corrupt block stops
  * the process. The next startup then verifies all tables and removes the bad blocks
  * (`node/disk/engine-repair.ts`).
  */
+
 import { writeFileSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Env, pause } from '../../runtime/env.js';
+import type { Env } from '../../runtime/env.js';
+import type { Job } from '../../runtime/jobs/job.js';
 import { isCorruption } from '../../storage/corruption.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import { openEngineDirectory, quarantineEngine, scrubTables } from '../../storage/engine/engine-directory.js';
+import { openEngineDirectory, quarantineEngine } from '../../storage/engine/engine-directory.js';
+import { checkTableFile } from '../../storage/engine/level-check.js';
 import type { LevelEngineOptions } from '../../storage/engine/level-engine.js';
 import { exhaustMmapLimit, lowerCompactionPriority } from '../../storage/engine/level-process.js';
 import type { Files } from '../../storage/files.js';
@@ -32,8 +35,6 @@ export interface NodeDisk {
   engine(env: Env, fatal: (error: unknown) => void): EngineOpener;
 }
 
-/** Pause between two table files of about 2 MiB each, which limits the scrub to about 40 MiB/s. */
-const SCRUB_PAUSE_MS = 50;
 /** If this file exists, the next startup verifies every table file. */
 const SUSPECT_FILE = 'engine.suspect';
 
@@ -52,13 +53,7 @@ export function createEngineOpener(
   fatal: (error: unknown) => void,
 ): EngineOpener {
   const path = join(dataDir, 'engine');
-  let closed = false;
-  const scrub = async (tables: readonly string[]): Promise<void> => {
-    const pauseBetweenTables = (): Promise<void> => pause(env, SCRUB_PAUSE_MS);
-    await scrubTables(path, tables, pauseBetweenTables, () => closed);
-    if (tables.length > 0 && !closed)
-      env.log.info('engine scrub finished; all table files are intact', { tables: tables.length });
-  };
+  let scrubJob: Job | undefined;
   const scratchPath = join(dataDir, 'engine-process');
   const warnOnError = (message: string) => (error: unknown) => env.log.warn(message, { why: String(error) });
   const disableMmap = (): Promise<void> =>
@@ -79,10 +74,14 @@ export function createEngineOpener(
       onRepaired,
       suspect,
     });
-    void scrub(unchecked).catch((error) => {
-      if (isCorruption(error)) env.log.error('the storage engine is corrupt', { damage: error.message });
-      fatal(error);
-    });
+    scrubJob?.cancel();
+    scrubJob = env.jobs.open({ kind: 'scrub', subject: 'table files' });
+    scrubJob
+      .run((job) => scrub(env, path, unchecked, job))
+      .catch((error) => {
+        if (isCorruption(error)) env.log.error('the storage engine is corrupt', { damage: error.message });
+        fatal(error);
+      });
     return engine;
   };
   return {
@@ -99,14 +98,23 @@ export function createEngineOpener(
       return engine;
     },
     replaceEngine: async () => {
-      closed = true;
+      scrubJob?.cancel();
       env.log.warn('moved the corrupt storage engine to a quarantine directory', {
         folder: await quarantineEngine(path),
       });
-      closed = false;
       return open(false);
     },
   };
+}
+
+async function scrub({ log }: Env, path: string, tables: readonly string[], job: Job): Promise<void> {
+  for (const name of tables) {
+    await checkTableFile(join(path, name));
+    job.progress(job.done + 1, tables.length);
+    await job.yield();
+  }
+  if (tables.length > 0)
+    log.info('engine scrub finished; all table files are intact', { tables: tables.length });
 }
 
 async function exists(path: string): Promise<boolean> {

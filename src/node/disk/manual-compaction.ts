@@ -2,9 +2,12 @@
  * Runs a node's part of `talus compact`: deletes the log that no reachable follower needs, and runs a full
  * compaction of the storage engine. Only one compaction runs at a time, and further requests follow it.
  */
+
 import type { CompactionProgress } from '../../rpc/services/storage-service.js';
 import type { Env } from '../../runtime/env.js';
+import type { Job } from '../../runtime/jobs/job.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
+import { engineBytes } from '../../slot/checkpoint/garbage-debt.js';
 import type { Binlog } from '../../storage/binlog/binlog.js';
 import type { Engine } from '../../storage/engine/engine.js';
 
@@ -18,7 +21,7 @@ export interface CompactedNode {
 }
 
 export interface ManualCompactionDeps {
-  readonly env: Pick<Env, 'after' | 'log'>;
+  readonly env: Pick<Env, 'after' | 'log' | 'jobs'>;
   /** Returns undefined while the node is starting. */
   node(): CompactedNode | undefined;
   measureDiskUsage(): Promise<number>;
@@ -53,7 +56,7 @@ export class ManualCompaction {
     run.bytesAfter.then(onSettled, onSettled);
     const start = { bytesBefore: await run.bytesBefore, retainsBackupLog: this.deps.backupsNeedLog() };
     while (!isSettled) {
-      yield { ...start, bytes: estimateDiskUsage(node), done: false };
+      yield { ...start, bytes: node.binlog.sizeBytes + engineBytes(node.engine), done: false };
       await new Promise<void>((resolve) => {
         wake = resolve;
         if (isSettled) resolve();
@@ -74,22 +77,20 @@ export class ManualCompaction {
   }
 
   private async compact(node: CompactedNode, bytesBefore: number): Promise<number> {
-    const { log } = this.deps.env;
+    const { log, jobs } = this.deps.env;
     log.info('manual compaction started', { bytes: bytesBefore });
-    // The binlog goes first, because the engine needs free space to rewrite its files. It goes again at the
-    // end, because the engine may take long.
-    await compactBinlog(node);
-    await node.checkpointer.compact();
-    await compactBinlog(node);
+    const isDone = await jobs.run({ kind: 'compaction', subject: 'manual' }, (job) => runSteps(node, job));
+    if (!isDone) throw new Error('the node is shutting down');
     const bytes = await this.deps.measureDiskUsage();
     log.info('manual compaction finished', { bytesBefore, bytes });
     return bytes;
   }
 }
 
-async function compactBinlog(node: CompactedNode): Promise<void> {
+/** Returns false if the node is shutting down. */
+async function runSteps(node: CompactedNode, job: Job): Promise<boolean> {
   const { binlog, checkpointer, replicas } = node;
-  const steps = [
+  const binlogSteps = [
     () => binlog.rotate(),
     // A round or a purge may have been running already, and may miss the latest changes, so each runs twice.
     () => checkpointer.runRound(),
@@ -100,13 +101,15 @@ async function compactBinlog(node: CompactedNode): Promise<void> {
     () => binlog.purge(),
     () => binlog.purge(),
   ];
-  for (const step of steps) {
-    if (node.stopping) throw new Error('the node is shutting down');
+  // The binlog goes first, because the engine needs free space to rewrite its files. It goes again at the
+  // end, because the engine may take long.
+  const steps = [...binlogSteps, () => checkpointer.compact(), ...binlogSteps];
+  // The steps only wait for checkpoints and other jobs.
+  job.endStep();
+  for (const [at, step] of steps.entries()) {
+    if (node.stopping) return false;
+    job.progress(at, steps.length);
     await step();
   }
-}
-
-function estimateDiskUsage({ binlog, engine }: CompactedNode): number {
-  const { tableBytes = 0, valueLogBytes = 0 } = engine.stats?.() ?? {};
-  return binlog.sizeBytes + tableBytes + valueLogBytes;
+  return true;
 }

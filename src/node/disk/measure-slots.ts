@@ -1,6 +1,6 @@
 /** Measures the size with which slots would count toward a size limit, whether or not their table has one. */
 import type { Measurement } from '../../rpc/services/storage-service.js';
-import { type Env, yieldToEventLoop } from '../../runtime/env.js';
+import type { Env } from '../../runtime/env.js';
 import { sweepKeys } from '../../slot/state/usage/key-sweep.js';
 import type { Replicas } from '../replicas/replicas.js';
 
@@ -22,21 +22,24 @@ export async function measureSlots(
   const totalKeys = pending.reduce((sum, { slot }) => sum + slot.state.keys, 0);
   const seen = { keys: 0, bytes: 0, volatileKeys: 0, volatileBytes: 0 };
   const deadlineMs = env.monotonicMs() + MEASURE_MS_MAX;
-  while (pending.length > 0 && env.monotonicMs() < deadlineMs) {
-    const { slot, from } = pending[0]!;
-    await sweepKeys(slot.state, from, KEYS_PER_SWEEP, ({ keys, next }) => {
-      for (const { bytes, expireAtMs } of keys) {
-        seen.keys += 1;
-        seen.bytes += bytes;
-        if (expireAtMs === undefined) continue;
-        seen.volatileKeys += 1;
-        seen.volatileBytes += bytes;
-      }
-      pending.shift();
-      if (next !== undefined) pending.push({ slot, from: next });
-    });
-    await yieldToEventLoop(env);
-  }
+  await env.jobs.run({ kind: 'measurement', urgentAfterMs: MEASURE_MS_MAX / 10 }, async (job) => {
+    while (pending.length > 0 && env.monotonicMs() < deadlineMs) {
+      const { slot, from } = pending[0]!;
+      await sweepKeys(slot.state, from, KEYS_PER_SWEEP, ({ keys, next }) => {
+        for (const { bytes, expireAtMs } of keys) {
+          seen.keys += 1;
+          seen.bytes += bytes;
+          if (expireAtMs === undefined) continue;
+          seen.volatileKeys += 1;
+          seen.volatileBytes += bytes;
+        }
+        pending.shift();
+        if (next !== undefined) pending.push({ slot, from: next });
+      });
+      job.progress(seen.keys, totalKeys);
+      await job.yield();
+    }
+  });
   if (pending.length === 0) return { ...seen, estimated: false };
   if (seen.keys === 0) throw new Error(`no key could be read within ${MEASURE_MS_MAX} ms`);
   const scale = (amount: number): number => Math.round((amount * totalKeys) / seen.keys);

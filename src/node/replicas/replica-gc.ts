@@ -11,18 +11,24 @@
  */
 
 import type { MemberId } from '../../raft/message.js';
-import type { Env, Timer } from '../../runtime/env.js';
+import type { Env } from '../../runtime/env.js';
+import type { Job } from '../../runtime/jobs/job.js';
+import { RecurringJob } from '../../runtime/jobs/recurring-job.js';
 import { type ReplicaDescriptor, toMemberId } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { Forwarder } from '../routing/forwarder.js';
 import type { LeaderCache } from '../routing/leader-cache.js';
+import type { RecentlyActiveReplicas } from './active-replicas.js';
 import type { CorruptReplica } from './corrupt-replicas.js';
 import type { Replicas } from './replicas.js';
 
 export interface ReplicaGcDeps {
   readonly env: Env;
   readonly node: { readonly nodeId: number; members(groupId: number): readonly number[] };
-  readonly replicas: Pick<Replicas, 'all' | 'destroy' | 'corrupt' | 'destroyCorrupt' | 'closedMembers'>;
+  readonly replicas: Pick<
+    Replicas,
+    'trackActiveReplicas' | 'destroy' | 'corrupt' | 'destroyCorrupt' | 'closedMembers'
+  >;
   /**
    * Returns a group's desired members, or undefined if the group is unknown or its members have never
    * differed from the initial voters.
@@ -34,13 +40,11 @@ export interface ReplicaGcDeps {
 
 const QUERY_INTERVAL_MS = 700;
 const QUERY_JITTER_MS = 600;
-/**
- * Maximum number of replicas for which a proof is requested in one round. The rest follow in later rounds.
- */
-const QUERIES_PER_ROUND_MAX = 256;
+const QUERIES_PER_STEP = 64;
 
 export class ReplicaGc {
-  private timer: Timer | undefined;
+  private readonly job: RecurringJob;
+  private readonly activeReplicas: RecentlyActiveReplicas;
   private round = 0;
   /**
    * The node that last replied as leader, by group id. A proof may take two requests, and a removed replica
@@ -48,24 +52,30 @@ export class ReplicaGc {
    */
   private readonly leaderNodeIds = new Map<number, number>();
 
-  constructor(private readonly deps: ReplicaGcDeps) {}
+  constructor(private readonly deps: ReplicaGcDeps) {
+    this.activeReplicas = deps.replicas.trackActiveReplicas();
+    this.job = new RecurringJob(
+      deps.env,
+      { kind: 'replica-gc' },
+      (job) => this.runRound(job),
+      (error) => Promise.reject(error),
+    );
+  }
 
   start(): void {
-    const { env } = this.deps;
-    this.timer = env.after(QUERY_INTERVAL_MS + env.random.float() * QUERY_JITTER_MS, () => {
-      this.start();
-      this.runRound();
-    });
+    this.job.wakeAfter(QUERY_INTERVAL_MS + this.deps.env.random.float() * QUERY_JITTER_MS);
   }
 
   close(): void {
-    this.timer?.cancel();
+    void this.job.close();
   }
 
-  private runRound(): void {
+  private async runRound(job: Job): Promise<void> {
+    this.start();
     this.round++;
     const { replicas } = this.deps;
-    const slots = [...replicas.all].filter((slot) => !slot.isLeader && this.isUndesired(slot.descriptor));
+    const slots = this.activeReplicas.take().filter((slot) => this.isUndesired(slot.descriptor));
+    for (const slot of slots) this.activeReplicas.markActive(slot);
     const corrupt = [...replicas.corrupt.all].filter(({ descriptor }) => this.isUndesired(descriptor));
     const queries = [
       ...slots.map((slot) => () => this.requestProof(slot)),
@@ -76,8 +86,11 @@ export class ReplicaGc {
             this.announceLoss(groupId, incarnation),
       ),
     ];
-    const from = (this.round * QUERIES_PER_ROUND_MAX) % Math.max(QUERIES_PER_ROUND_MAX, queries.length);
-    for (const query of queries.slice(from, from + QUERIES_PER_ROUND_MAX)) query();
+    for (const query of queries) {
+      query();
+      job.progress(job.done + 1, queries.length);
+      if (job.done % QUERIES_PER_STEP === 0) await job.yield();
+    }
   }
 
   private isUndesired({ groupId, memberId }: Pick<ReplicaDescriptor, 'groupId' | 'memberId'>): boolean {
@@ -86,7 +99,7 @@ export class ReplicaGc {
 
   private requestProof(slot: NodeSlot): void {
     const nodeId = this.chooseNodeToQuery(slot.descriptor.groupId, slot.leaderNodeId);
-    if (nodeId === undefined) return;
+    if (nodeId === undefined || slot.isLeader) return;
     const { forwarder, replicas } = this.deps;
     const { groupId, memberId } = slot.descriptor;
     forwarder.requestRemovalProof(nodeId, groupId, memberId, slot.status.term, ({ verdict, term }) => {

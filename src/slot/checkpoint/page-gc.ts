@@ -31,7 +31,8 @@ export type Exclusive = <Result>(work: () => Promise<Result>) => Promise<Result>
 /** One pass over the reclaim rows of a state. */
 interface Sweep {
   readonly stateId: number;
-  readonly keys: AsyncGenerator<readonly Buffer[], void>;
+  /** Yields the pages of each generation in lists, and then its reclaim row. */
+  readonly keys: AsyncGenerator<readonly Buffer[] | Buffer, void>;
   /** The size of the engine when the sweep began. */
   readonly startBytes: number;
 }
@@ -101,21 +102,24 @@ export class PageGc {
   /** Returns false if the sweep is over. */
   private async deleteBatch(state: PageGcTarget, sweep: Sweep, job: Job): Promise<boolean> {
     const batch: EngineWrite[] = [];
+    const reclaimRows: EngineWrite[] = [];
     const rowsMax = rowsPerBatch(job.debt);
-    while (batch.length < rowsMax) {
+    while (batch.length + reclaimRows.length < rowsMax) {
       const { done, value } = await sweep.keys.next();
       if (done) break;
-      for (const key of value) batch.push({ kind: 'delete', key });
+      if (Buffer.isBuffer(value)) reclaimRows.push({ kind: 'delete', key: value });
+      else for (const key of value) batch.push({ kind: 'delete', key });
     }
-    if (batch.length === 0) return false;
+    if (batch.length + reclaimRows.length === 0) return false;
     return this.exclusive(async () => {
       // The rows of a replaced state are either abandoned, or have been handed over with their reclaim rows.
       if (state.stateId !== sweep.stateId || this.sweeps.get(state) !== sweep) return false;
-      await this.engine.write(batch, { sync: true });
+      for (const rows of [batch, reclaimRows])
+        if (rows.length > 0) await this.engine.write(rows, { sync: true });
       const bytes = batch.length * PAGE_BYTES_TARGET;
       state.pages.garbageBytes = Math.max(0, state.pages.garbageBytes - bytes);
       job.progress(job.done + bytes, job.done + bytes + this.garbageBytes);
-      return batch.length >= rowsMax;
+      return batch.length + reclaimRows.length >= rowsMax;
     });
   }
 
@@ -123,7 +127,7 @@ export class PageGc {
     for await (const rows of keysInSteps(this.engine, reclaimRange(stateId))) {
       for (const row of rows) {
         yield* keysInSteps(this.engine, generationRange(stateId, parseReclaimKey(row)));
-        yield [row];
+        yield row;
       }
     }
   }

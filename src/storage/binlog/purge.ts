@@ -68,6 +68,8 @@ export class BinlogPurger {
   private reportedSegment = 0;
   /** The newest segment that must be deleted because disk space is low, or 0 if it is not low. */
   private lowDiskTarget = 0;
+  /** The replica that last prevented an early purge. It is checked first, so that an idle node need not check all. */
+  private lastPinning: ReplicaLog | undefined;
 
   constructor(
     private readonly files: Files,
@@ -84,6 +86,11 @@ export class BinlogPurger {
       this.running = undefined;
     });
     return this.running;
+  }
+
+  /** While disk space is low, makes the segments that have been closed since it ran low due as well. */
+  renewLowDiskTarget(): void {
+    this.lowDiskTarget = 0;
   }
 
   /** Waits for the current run, if any, to finish. Never rejects. */
@@ -105,7 +112,10 @@ export class BinlogPurger {
     if (oldest.segment <= this.index.corruptSegment) return oldest;
     if (sizeBytes > this.options.binlogBytesMax || oldest.segment <= this.updateLowDiskTarget())
       return oldest;
-    return this.options.purgesEarly?.() && this.findPins(oldest.segment).length === 0 ? oldest : undefined;
+    if (!this.options.purgesEarly?.()) return undefined;
+    if (this.lastPinning?.unreleasedRegions[0]?.segment === oldest.segment) return undefined;
+    this.lastPinning = this.findPins(oldest.segment)[0]?.log;
+    return this.lastPinning === undefined ? oldest : undefined;
   }
 
   /**

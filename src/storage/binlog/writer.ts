@@ -208,6 +208,7 @@ export class SegmentedBinlog implements Binlog {
     if (current === undefined || current.bytes <= SEGMENT_HEADER_BYTES) return;
     this.rotatedSegment = current.segment;
     await this.sync();
+    this.purger.renewLowDiskTarget();
   }
 
   stopWaiting(): void {

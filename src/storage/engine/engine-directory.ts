@@ -7,12 +7,12 @@
  */
 
 import { readdir, rename, rm } from 'node:fs/promises';
-import { basename, dirname, join, resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { maxOf } from '../../util/lists.js';
 import { syncDirectory } from '../../util/sync-directory.js';
 import { CorruptionError, isCorruption } from '../corruption.js';
 import type { Engine } from './engine.js';
-import { checkTableFile, inspectLevelDirectory, tableBytes } from './level-check.js';
+import { inspectLevelDirectory, tableBytes } from './level-check.js';
 import { type LevelEngineOptions, MAPPED_BYTES_MAX, openLevelEngine } from './level-engine.js';
 import { LOG_FILE_BYTES_MAX } from './level-files.js';
 import { isLevelLocked } from './level-lock.js';
@@ -49,7 +49,7 @@ export async function openEngineDirectory(
     if (isOversized && !(await isLevelLocked(path))) await rewriteManifest(manifest);
     const suspectKeys = manifest === undefined ? [] : await findSuspectKeys(path, manifest);
     const onLargeTables = hasLargeTables ? undefined : options.onLargeTables;
-    const engine = await openLevelEngine(path, { ...options, onLargeTables, suspectKeys });
+    const engine = await openLevelEngine(path, { ...options, onLargeTables, suspectKeys, tableBytes: bytes });
     return { engine, unchecked };
   } catch (error) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
@@ -79,21 +79,4 @@ async function listQuarantined(path: string): Promise<number[]> {
   const prefix = `${basename(path)}${QUARANTINE_INFIX}`;
   const names = (await readdir(dirname(resolve(path)))).filter((name) => name.startsWith(prefix));
   return names.map((name) => Number(name.slice(prefix.length))).filter(Number.isSafeInteger);
-}
-
-/**
- * Verifies the table files that were not checked at startup, calling `pause` after each one. Rejects with a
- * `CorruptionError` if one is corrupt. Stops early if `isCanceled` returns true.
- */
-export async function scrubTables(
-  path: string,
-  names: readonly string[],
-  pause: () => Promise<void>,
-  isCanceled: () => boolean,
-): Promise<void> {
-  for (const name of names) {
-    if (isCanceled()) return;
-    await checkTableFile(join(path, name));
-    await pause();
-  }
 }

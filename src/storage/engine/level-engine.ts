@@ -34,7 +34,14 @@ import {
   NOT_READY,
   type ReclaimScope,
 } from './engine.js';
-import { isFailedCompaction, LevelFiles, LOG_FILE_BYTES_MAX } from './level-files.js';
+import {
+  isFailedCompaction,
+  LevelFiles,
+  LOG_FILE_BYTES_MAX,
+  type TableLimits,
+  type TableOptions,
+  tableOptionsFor,
+} from './level-files.js';
 import { DeletedRanges } from './level-reclaim.js';
 import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
 import { LevelSnapshots } from './level-snapshots.js';
@@ -42,13 +49,13 @@ import { parseLevelStats } from './level-stats.js';
 import { ReadBatcher } from './read-batcher.js';
 import { rangeAfter } from './rows.js';
 
-export interface LevelEngineOptions {
+export interface LevelEngineOptions extends TableLimits {
   /** Size of LevelDB's cache of uncompressed blocks. */
   readonly cacheBytes?: number;
   /** The size at which a memtable is flushed. Two memtables may exist at once. */
   readonly writeBufferBytes?: number;
-  /** Maximum number of open table files. Each one keeps its index and Bloom filter in memory. */
-  readonly openFilesMax?: number;
+  /** The total size of the existing table files. */
+  readonly tableBytes?: number;
   /**
    * Called once, when the table files exceed `MAPPED_BYTES_MAX`. Later writes wait for the returned promise,
    * which must resolve.
@@ -75,7 +82,6 @@ const BEYOND_ALL_KEYS = Buffer.alloc(17, 0xff);
 
 const CACHE_BYTES = 8 * 1024 * 1024;
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
-const OPEN_FILES_MAX = 512;
 /** Reading a row costs decompressing its whole block. Smaller blocks would need larger indexes in memory. */
 const BLOCK_BYTES = 4 * 1024;
 /** Point reads are random, and the buffer pool caches their results, so caching their blocks would be wasted. */
@@ -106,7 +112,7 @@ export async function openLevelEngine(path: string, options: LevelEngineOptions 
     valueEncoding: 'buffer',
     cacheSize: options.cacheBytes ?? CACHE_BYTES,
     writeBufferSize: options.writeBufferBytes ?? WRITE_BUFFER_BYTES,
-    maxOpenFiles: options.openFilesMax ?? OPEN_FILES_MAX,
+    ...tableOptionsFor(options.tableBytes ?? 0, options),
     blockSize: BLOCK_BYTES,
   });
   await database.open();
@@ -125,7 +131,8 @@ class LevelEngine implements Engine {
   private readonly reads: ReadBatcher;
   private snapshots: LevelSnapshots;
   private readonly files: LevelFiles;
-  private readonly deleted = new DeletedRanges();
+  private readonly deleted: DeletedRanges;
+  private tableOptions: TableOptions;
   private readonly writeBufferBytes: number;
   private onLargeTables: (() => Promise<void>) | undefined;
   /** Bytes written since the last check of the files' sizes. */
@@ -147,6 +154,8 @@ class LevelEngine implements Engine {
     private readonly database: Database,
     private readonly options: LevelEngineOptions,
   ) {
+    this.deleted = new DeletedRanges(join(database.location, 'DELETED'));
+    this.tableOptions = tableOptionsFor(options.tableBytes ?? 0, options);
     this.onLargeTables = options.onLargeTables;
     this.writeBufferBytes = options.writeBufferBytes ?? WRITE_BUFFER_BYTES;
     this.files = new LevelFiles(database.location, options.logFileBytesMax ?? LOG_FILE_BYTES_MAX);
@@ -157,6 +166,8 @@ class LevelEngine implements Engine {
   async start(): Promise<void> {
     const rows = await repairKeys(this.database, this.options.suspectKeys ?? []);
     if (rows > 0) this.options.onRepaired?.(rows);
+    await this.deleted.load();
+    this.refreshStats();
     await this.afterOpen();
   }
 
@@ -181,6 +192,7 @@ class LevelEngine implements Engine {
       if (this.uncheckedBytes >= Math.min(FILE_CHECK_INTERVAL_BYTES, this.writeBufferBytes))
         await this.checkFiles();
       const native = await this.encode(batch);
+      if (this.deleted.isSaveDue) await this.deleted.save();
       await this.mutate(() => native.write({ sync: options.sync }));
     });
   }
@@ -218,6 +230,7 @@ class LevelEngine implements Engine {
       // with the newest deletions.
       await this.flush();
       await this.compact(first, last);
+      await this.deleted.save();
       await this.checkFiles();
       return true;
     });
@@ -331,7 +344,11 @@ class LevelEngine implements Engine {
   private async checkFiles(): Promise<void> {
     this.uncheckedBytes = 0;
     await this.checkTableBytes();
-    if (!(await this.files.isOverLimit()) || !(await this.hasSpaceToFlush())) return;
+    const tableOptions = tableOptionsFor(this.levelStats.tableBytes, this.options);
+    const mustReopen =
+      tableOptions.maxFileSize > this.tableOptions.maxFileSize || (await this.files.isOverLimit());
+    if (!mustReopen || !(await this.hasSpaceToFlush())) return;
+    this.tableOptions = tableOptions;
     // Reads continue during this flush. Without it, they would be blocked while the reopen replays the
     // write-ahead log.
     await this.flush();
@@ -359,7 +376,7 @@ class LevelEngine implements Engine {
     await this.closeDatabase();
     for (;;) {
       try {
-        await this.database.open();
+        await this.database.open(this.tableOptions);
         this.snapshots = new LevelSnapshots(this.database);
         return await this.afterOpen();
       } catch (error) {

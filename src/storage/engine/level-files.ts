@@ -1,5 +1,6 @@
 /**
- * Limits the disk space used by the files that LevelDB does not clean up while a database is open.
+ * Limits the number of table files, and the disk space used by the files that LevelDB does not clean up while a
+ * database is open.
  *
  * MANIFEST and LOG grow with every compaction, and are replaced only when the database is opened. The output
  * of a failed compaction also remains until then.
@@ -13,6 +14,35 @@ import { currentManifestName, readManifest } from './level-manifest.js';
 
 /** MANIFEST and LOG reach this size after about a day of heavy writing. */
 export const LOG_FILE_BYTES_MAX = 64 * 1024 * 1024;
+
+const TABLE_FILE_BYTES = 2 * 1024 * 1024;
+const OPEN_FILES_MAX = 512;
+const TABLE_FILES_TARGET = 8192;
+/** A compaction writes up to about this many files before it deletes its inputs. */
+const FILES_PER_COMPACTION = 16;
+
+export interface TableLimits {
+  /** Maximum number of open table files of the smallest size. Each one keeps its index and Bloom filter in memory. */
+  readonly openFilesMax?: number;
+  /** The number of table files from which on their size grows. */
+  readonly tableFilesTarget?: number;
+  /** The disk space that is reserved, if any. A compaction must fit into it. */
+  readonly freeBytesMin?: number;
+}
+
+export type TableOptions = Readonly<Record<'maxFileSize' | 'maxOpenFiles', number>>;
+
+/**
+ * After each compaction, LevelDB lists its directory under the mutex that every read takes. Larger files make that
+ * both shorter and rarer, but cost more to open, so their size doubles each time the database quadruples.
+ */
+export function tableOptionsFor(tableBytes: number, limits: TableLimits): TableOptions {
+  const { openFilesMax = OPEN_FILES_MAX, tableFilesTarget = TABLE_FILES_TARGET, freeBytesMin } = limits;
+  const scaleMax = (freeBytesMin || Number.POSITIVE_INFINITY) / FILES_PER_COMPACTION / TABLE_FILE_BYTES;
+  let scale = 1;
+  while (2 * scale <= scaleMax && tableBytes > scale ** 2 * tableFilesTarget * TABLE_FILE_BYTES) scale *= 2;
+  return { maxFileSize: scale * TABLE_FILE_BYTES, maxOpenFiles: Math.ceil(openFilesMax / scale) };
+}
 
 export class LevelFiles {
   readonly freeBytes: () => Promise<number>;

@@ -8,7 +8,12 @@
  *
  * A *pass* is one sweep over the span of deleted keys under one key prefix. A *slice* is the part of a pass
  * that a single `compactRange` call handles.
+ *
+ * The ranges are saved in a file, so that a restart does not forget them. It is only a hint, so it is not synced, and
+ * is ignored if it cannot be read or written.
  */
+import { readFile, rename, writeFile } from 'node:fs/promises';
+import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import type { EngineRange } from './engine.js';
 
 /**
@@ -29,6 +34,8 @@ const EVERYTHING = -1;
 const WHILE_DELETING = { rowsMin: 100_000, bytesPerRow: 256 };
 const AFTER_DELETING = { rowsMin: 5000, bytesPerRow: 1024 };
 const PREFIXES_MAX = 4096;
+/** The file is written once there are this many new deletions for each prefix. Fewer are not worth a compaction. */
+const UNSAVED_ROWS_PER_PREFIX = 256;
 /** The weight of a deletion halves each time this much is written. */
 const HALF_LIFE_BYTES = 256 * 1024 * 1024;
 /** Writes wait while a slice is compacted, so a slice should take about a second. */
@@ -59,12 +66,57 @@ type SizeEstimator = (range: EngineRange) => Promise<number>;
 export class DeletedRanges {
   private readonly prefixes = new Map<number, Deletions>();
   private writtenBytes = 0;
+  private unsavedRows = 0;
+
+  constructor(private readonly path: string) {}
+
+  async load(): Promise<void> {
+    try {
+      const input = new ByteReader(await readFile(this.path));
+      const span = (): KeySpan | undefined =>
+        input.u8() === 0 ? undefined : { first: input.bytes(), last: input.bytes() };
+      while (input.remaining > 0) {
+        const [prefix, weight, recentRows] = [input.varint() + EVERYTHING, input.varint(), input.varint()];
+        const [recent, pass] = [span(), span()];
+        if (recent ?? pass)
+          this.prefixes.set(prefix, { weight, recentRows, reviewedRows: recentRows, recent, pass });
+      }
+    } catch {
+      this.prefixes.clear();
+    }
+  }
+
+  get isSaveDue(): boolean {
+    return this.unsavedRows > UNSAVED_ROWS_PER_PREFIX * this.prefixes.size;
+  }
+
+  async save(): Promise<void> {
+    this.unsavedRows = 0;
+    const out = new ByteWriter();
+    for (const [prefix, { weight, recentRows, recent, pass }] of this.prefixes) {
+      out
+        .varint(prefix - EVERYTHING)
+        .varint(Math.ceil(weight))
+        .varint(recentRows);
+      for (const span of [recent, pass]) {
+        if (span === undefined) out.u8(0);
+        else out.u8(1).bytes(span.first).bytes(span.last);
+      }
+    }
+    const temporary = `${this.path}.new`;
+    await writeFile(temporary, out.finish())
+      .then(() => rename(temporary, this.path))
+      .catch(() => {});
+  }
 
   /** Records the deletion of a key. */
   add(key: Buffer): void {
     const deletions = this.getOrCreateDeletions(prefixOf(key));
+    this.unsavedRows++;
     deletions.weight++;
     deletions.recentRows++;
+    // One prefix may have many deletions although the average is low.
+    if (deletions.recentRows === AFTER_DELETING.rowsMin) this.unsavedRows = Number.POSITIVE_INFINITY;
     const { recent } = deletions;
     if (recent === undefined) deletions.recent = { first: Buffer.from(key), last: Buffer.from(key) };
     else if (Buffer.compare(key, recent.last) > 0) recent.last = Buffer.from(key);
