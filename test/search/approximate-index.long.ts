@@ -18,6 +18,7 @@ import {
   type PostingBatch,
   postingRow,
 } from '../../src/slot/model/secondary-index.js';
+import { loopbackEnv } from '../rpc/loopback.js';
 
 const DIMENSIONS = 20;
 const KEYS = VECTORS_MIN + 200;
@@ -138,6 +139,7 @@ class TestSlot implements IndexReader {
     rows.map((row) => this.values.get(row));
   monotonicMs = (): number => this.nowMs;
   waitAtMost = (promise: Promise<void>): Promise<void> => promise;
+  readonly jobs = loopbackEnv().jobs;
   yieldIfDue = (): undefined => undefined;
   withView = (): never => assert.fail('KNN reads only postings');
 }

@@ -27,6 +27,7 @@ export const JOB_WEIGHTS = {
 
 export type JobKind = keyof typeof JOB_WEIGHTS;
 
+const STEP_MS = 1;
 /** Age alone earns a job about a fifth of the time, and never slows writes down. */
 const AGE_DEBT_MAX = 0.6;
 
@@ -66,6 +67,7 @@ export class Job {
   /** In the same unit as `done`, or 0 if it is unknown. */
   total = 0;
   private isCanceled = false;
+  private stepAgeMs = 0;
 
   constructor(
     readonly spec: JobSpec,
@@ -93,8 +95,14 @@ export class Job {
   /** Ends the step, and resolves when the next one may start. Rejects with `JobCanceled` if there is none. */
   readonly yield = async (): Promise<void> => {
     if (!this.isCanceled) await this.queue.nextStep(this);
+    this.stepAgeMs = this.ageMs();
     if (this.isCanceled || this.spec.isNeeded?.() === false) throw new JobCanceled('the job was canceled');
   };
+
+  /** For computations, which can pause far more often than they need to. */
+  yieldIfDue(): Promise<void> | undefined {
+    return this.ageMs() - this.stepAgeMs >= STEP_MS ? this.yield() : undefined;
+  }
 
   /** Like `yield`, but first waits for something that costs this node nothing, such as the reply of a peer. */
   async wait<T>(event: Promise<T>): Promise<T> {

@@ -2,6 +2,7 @@
  * Maintains the inverted file of one HNSW field on a slot's leader. Queries start the first build and later rebuilds,
  * which run in the background. The file is derived from the postings and is never logged or stored.
  */
+import type { Job } from '../../runtime/jobs/job.js';
 import { Reservation } from '../../runtime/memory/account.js';
 import { seededRandom } from '../../runtime/random.js';
 import {
@@ -21,6 +22,8 @@ import { type CandidateSearch, InvertedFile } from './inverted-file.js';
 export const VECTORS_MIN = 5000;
 /** The file is rebuilt once the number of written keys reaches this share of the keys that it was built for. */
 const REBUILD_SHARE = 0.5;
+/** Until the first build ends, queries are exact and therefore slow. */
+const BUILD_JOB = { kind: 'vector-index', urgentAfterMs: 10_000 } as const;
 const RETRY_DELAY_MS = 60_000;
 const SAMPLE_VECTORS_MAX = 20_000;
 const SAMPLE_BYTES_MAX = 48 * 1024 * 1024;
@@ -96,7 +99,8 @@ export class ApproximateIndex implements DerivedIndex {
     if (this.building !== undefined || this.changesUntilBuild > 0) return;
     if (this.reader.monotonicMs() < this.retryAtMs) return;
     const sampleMemory = new Reservation(this.reader.memory.vectorIndexes);
-    this.building = this.build(sampleMemory)
+    this.building = this.reader.jobs
+      .run(BUILD_JOB, (job) => this.build(job, sampleMemory))
       // Queries do not depend on the build. If the postings cannot be read, the exact search reports that.
       .catch(() => this.abandonBuild())
       .finally(() => {
@@ -105,14 +109,14 @@ export class ApproximateIndex implements DerivedIndex {
       });
   }
 
-  private async build(sampleMemory: Reservation): Promise<void> {
+  private async build(job: Job, sampleMemory: Reservation): Promise<void> {
     const random = seededRandom(this.index.id);
     const vectorBytes = 4 * this.field.dimensions;
     const capacity = Math.min(SAMPLE_VECTORS_MAX, Math.floor(SAMPLE_BYTES_MAX / vectorBytes));
     const sample: Float32Array[] = [];
     let [keys, total] = [0, 0];
     this.changesUntilBuild = 0;
-    await this.sweep((_row, vectors) => {
+    await this.sweep(job, (_row, vectors) => {
       keys++;
       for (const vector of vectors) {
         // Reservoir sampling, which also shuffles the sample.
@@ -133,11 +137,12 @@ export class ApproximateIndex implements DerivedIndex {
     const queries = sample.splice(0, CALIBRATION_QUERIES);
     const file = new InvertedFile(this.field, this.reader.memory.vectorIndexes);
     this.next = file;
-    const pause = (): Promise<void> | undefined => this.pause(file);
+    job.total = 2 * keys;
+    const pause = (): Promise<void> | undefined => this.pause(job, file);
     await file.train(sample, total, random, pause);
     sample.length = 0;
     sampleMemory.release();
-    await this.sweep((row, vectors) => file.set(keyNameOf(row), vectors), file);
+    await this.sweep(job, (row, vectors) => file.set(keyNameOf(row), vectors), file);
     await file.calibrate(queries, pause);
     if (this.next !== file) throw new StateReplaced();
     this.replaceCurrent(file);
@@ -147,6 +152,7 @@ export class ApproximateIndex implements DerivedIndex {
 
   /** Visits all postings. If they are added to a file, later changes to them are applied to that file too. */
   private async sweep(
+    job: Job,
     visit: (row: string, vectors: readonly Float32Array[]) => void,
     file?: InvertedFile,
   ): Promise<void> {
@@ -156,17 +162,18 @@ export class ApproximateIndex implements DerivedIndex {
       await this.reader.sweep(from, to, count, ({ postings, next }) => {
         if (this.next !== file) return;
         for (const [row, value] of postings) visit(row, this.decode(value));
+        job.done += postings.length;
         from = next ?? to;
         if (file !== undefined) this.filledTo = from;
       });
-      await this.pause(file);
+      await this.pause(job, file);
     }
   }
 
   /** Ends the build if it was abandoned, or if the index was dropped. */
-  private pause(file: InvertedFile | undefined): Promise<void> | undefined {
+  private pause(job: Job, file: InvertedFile | undefined): Promise<void> | undefined {
     if (this.next !== file || this.reader.derived.get(this.name) !== this) throw new StateReplaced();
-    return this.reader.yieldIfDue();
+    return job.yieldIfDue();
   }
 
   private replaceCurrent(file: InvertedFile | undefined): void {

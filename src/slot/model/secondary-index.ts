@@ -9,6 +9,7 @@
  *
  * In memory, a posting's *row* is the part after the area. Rows, terms, keys and values are latin1 strings.
  */
+import type { JobScheduler } from '../../runtime/jobs/scheduler.js';
 import type { Reservation } from '../../runtime/memory/account.js';
 import type { MemoryTree } from '../../runtime/memory/tree.js';
 import { fromLatin1 } from '../../util/bytes.js';
@@ -115,6 +116,7 @@ export interface PostingReader {
   /** Structures that are told about every change. They are discarded with the state, or when leadership ends. */
   readonly derived: Map<string, DerivedIndex>;
   readonly memory: MemoryTree;
+  readonly jobs: JobScheduler;
   monotonicMs(): number;
   /** Resolves when the promise does, or after the delay. */
   waitAtMost(promise: Promise<void>, delayMs: number): Promise<void>;

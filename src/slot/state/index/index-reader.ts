@@ -105,6 +105,10 @@ export class SlotPostingReader implements PostingReader {
     return this.slot.env.memory;
   }
 
+  get jobs(): Env['jobs'] {
+    return this.slot.env.jobs;
+  }
+
   monotonicMs(): number {
     return this.slot.env.monotonicMs();
   }
