@@ -73,8 +73,12 @@ class Filler {
     const { keys } = this;
     const chosen = keys.filter((_, at) => isChosen(at, keys.length));
     this.keys = keys.filter((_, at) => !isChosen(at, keys.length));
-    for (let at = 0; at < chosen.length; at += KEYS_PER_BATCH)
-      await this.client.query('DEL', ...chosen.slice(at, at + KEYS_PER_BATCH));
+    for (let at = 0; at < chosen.length; at += KEYS_PER_BATCH) {
+      // Even deletions are rejected while a compaction occupies the reserved space.
+      const isDeleted = async (): Promise<boolean> =>
+        (await this.client.call('DEL', ...chosen.slice(at, at + KEYS_PER_BATCH))).kind === 'ok';
+      await within('a deletion to be accepted', isDeleted, WAIT_MS_MAX, 200);
+    }
     return chosen.length;
   }
 
@@ -91,7 +95,7 @@ class Filler {
 for (const [kind, write] of Object.entries(WRITES)) {
   test(`on a disk that is full of ${kind}, deleting any tenth lets writes resume`, { skip }, async (t) => {
     const environment = { TALUS_FREE_BYTES_MIN: `${64 * MIB}` };
-    const disked = await DiskedCluster.start({ mib: 256, nodes: 1, args: ['--slots', '4'], environment });
+    const disked = await DiskedCluster.start({ mib: 192, nodes: 1, args: ['--slots', '4'], environment });
     t.after(() => disked.stop());
     const filler = new Filler(disked, write, await disked.cluster.connect(1, WAIT_MS_MAX));
     t.after(() => filler.client.close());

@@ -111,7 +111,7 @@ export async function openLevelEngine(path: string, options: LevelEngineOptions 
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
     cacheSize: options.cacheBytes ?? CACHE_BYTES,
-    writeBufferSize: options.writeBufferBytes ?? WRITE_BUFFER_BYTES,
+    writeBufferSize: memtableBytes(options),
     ...tableOptionsFor(options.tableBytes ?? 0, options),
     blockSize: BLOCK_BYTES,
   });
@@ -125,6 +125,13 @@ export async function openLevelEngine(path: string, options: LevelEngineOptions 
     throw error;
   }
   return engine;
+}
+
+/** A compaction of level 0 rewrites four or more memtables at once, and must fit into the reserved disk space. */
+function memtableBytes({ writeBufferBytes = WRITE_BUFFER_BYTES, freeBytesMin }: LevelEngineOptions): number {
+  return freeBytesMin
+    ? Math.min(writeBufferBytes, Math.max(WRITE_BUFFER_BYTES / 4, Math.floor(freeBytesMin / 8)))
+    : writeBufferBytes;
 }
 
 class LevelEngine implements Engine {
@@ -157,7 +164,7 @@ class LevelEngine implements Engine {
     this.deleted = new DeletedRanges(join(database.location, 'DELETED'));
     this.tableOptions = tableOptionsFor(options.tableBytes ?? 0, options);
     this.onLargeTables = options.onLargeTables;
-    this.writeBufferBytes = options.writeBufferBytes ?? WRITE_BUFFER_BYTES;
+    this.writeBufferBytes = memtableBytes(options);
     this.files = new LevelFiles(database.location, options.logFileBytesMax ?? LOG_FILE_BYTES_MAX);
     this.snapshots = new LevelSnapshots(database);
     this.reads = new ReadBatcher((keys) => this.whenOpen(() => this.snapshots.getMany(keys)));

@@ -79,6 +79,11 @@ export class ValueLogMaintenance {
     return Math.max(this.survey.debt, Math.min(2, debt));
   }
 
+  /** True in the middle of a file. */
+  get isCollecting(): boolean {
+    return this.collector !== undefined;
+  }
+
   get isCompacting(): boolean {
     return this.compaction !== undefined;
   }

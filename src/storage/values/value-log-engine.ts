@@ -116,7 +116,8 @@ class ValueLogEngine implements Engine {
     const isEvacuating = this.files.corrupt.size > 0 && (await this.evacuation.step(scope));
     // The log goes first, because it holds most of the space and its garbage collection writes to the tree.
     const hasLogWork = (await maintenance.reclaimStep(scope)) || isEvacuating;
-    if (hasLogWork && (scope === 'scheduled' || scope === 'deleted')) return true;
+    if (hasLogWork && (scope === 'scheduled' || (scope === 'deleted' && maintenance.isCollecting)))
+      return true;
     const hasTreeWork = (await this.tree.reclaimSpace?.(scope)) ?? false;
     if (hasLogWork || hasTreeWork || scope === 'deleted') return hasLogWork || hasTreeWork;
     return (await maintenance.migrateStep()) || maintenance.scrubStep();
