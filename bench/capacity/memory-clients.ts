@@ -5,8 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { encodeRequest, type RespClient } from '../../testkit/resp-client.js';
 
-const KEYS = 12;
-const DOCUMENTS = 2500;
+const KEYS = 8;
+const DOCUMENTS = 1000;
 /** How long a stuck client stays connected. */
 const STUCK_MS = 20_000;
 
@@ -40,11 +40,11 @@ export const CLIENT_KINDS: Readonly<Record<string, ClientKind>> = {
   'large write': kind(2, 1000, () => ['SET', key('upload'), UPLOAD]),
   'script with 20 MB': kind(2, 1000, () => ['EVAL', ALLOCATE, '1', key('count'), text(10_000)]),
   'script with a large reply': kind(4, 500, () => ['EVAL', READ, '1', key('list')]),
-  search: kind(16, 500, () => 'FT.SEARCH docs * SORTBY body LIMIT 0 100'.split(' ')),
+  search: kind(16, 500, () => 'FT.SEARCH docs * SORTBY body LIMIT 0 50'.split(' ')),
   cursor: kind(4, 500, () => [
     'FT.AGGREGATE',
     'docs',
-    '@n:[0 500]',
+    '@n:[0 200]',
     ...'LOAD 1 @body WITHCURSOR COUNT 10 MAXIDLE 30000'.split(' '),
   ]),
   publish: kind(4, 10, () => ['PUBLISH', key('channel'), MESSAGE]),
@@ -56,16 +56,17 @@ export const CLIENT_KINDS: Readonly<Record<string, ClientKind>> = {
 export async function loadData(client: RespClient): Promise<void> {
   await client.query(...'FT.CREATE docs PREFIX 1 doc: SCHEMA n NUMERIC body TEXT NOINDEX'.split(' '));
   for (let n = 0; n < KEYS; n++) {
-    await client.query('SET', `string:${n}`, text(4_000_000));
+    const writes = [client.query('SET', `string:${n}`, text(4_000_000))];
     for (let part = 0; part < 8; part++) {
-      await client.query('RPUSH', `list:${n}`, ...text(1_000_000).match(/.{1000}/g)!);
-      await client.query('HSET', `hash:${n}`, ...text(250_000).match(/.{100}/g)!);
+      writes.push(client.query('RPUSH', `list:${n}`, ...text(1_000_000).match(/.{1000}/g)!));
+      writes.push(client.query('HSET', `hash:${n}`, ...text(250_000).match(/.{400}/g)!.flatMap((value, at) => [`${part}:${1000 + at}`, value])));
     }
+ await Promise.all(writes);
   }
   for (let from = 0; from < DOCUMENTS; from += 100)
     await Promise.all(
       Array.from({ length: 100 }, (_, n) =>
-        client.query('HSET', `doc:${from + n}`, 'n', `${from + n}`, 'body', text(8000)),
+        client.query('HSET', `doc:${from + n}`, 'n', `${from + n}`, 'body', text(20_000)),
       ),
     );
 }

@@ -3,6 +3,7 @@
  * graceful shutdown.
  */
 
+import { monitorGarbage } from '../runtime/memory/garbage-monitor.js';
 import type { TlsOptions } from 'node:tls';
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Boot, Topology } from '../cluster/topology.js';
@@ -170,7 +171,9 @@ export async function runNode(
     throw error;
   }
   env.log.info('node started', { port: nodeProcess.ports.resp, clusterPort: nodeProcess.ports.cluster });
+  const garbageMonitor = monitorGarbage(env, nodeMemoryBytes(memoryLimits(), config.memoryPercent));
   await stopped;
+  garbageMonitor?.cancel();
   env.log.info('node is shutting down');
   await nodeProcess.stop();
   await directory.close();

@@ -260,3 +260,31 @@ test('a node that does not support chunks gets its reply in one message', () => 
 });
 
 const bytesOf = (reply: Reply): Buffer => encoded(reply, 'peer');
+
+for (const name of ['repliesToPeers', 'repliesFromPeers'] as const)
+  test(`reads fail when ${name} is full, and writes get their replies`, async () => {
+    const clock = new VirtualClock();
+    const { env } = clock.env(1);
+    env.memory[name].limitBytes = 1_500_000;
+    const toLeader: SlotRequest<Reply>[] = [];
+    const execute = (_groupId: number, request: SlotRequest<Reply>): void => void toLeader.push(request);
+    const slots = { readNow: () => undefined, execute, outcomes: NO_OUTCOMES } as unknown as LocalSlots;
+    const send = (_to: number, stream: string, bytes: Buffer): boolean => {
+      if (stream === 'request') forwarder.onRequest(1, bytes);
+      else forwarder.onReply(bytes);
+      return true;
+    };
+    const forwarder = new Forwarder(env, { send, unsentBytes: () => 0 }, slots, CLUSTER, SETTINGS);
+    const arrived: string[] = [];
+    for (const kind of ['read', 'read', 'read', 'write'] as const)
+      forwarder.send(2, 7, 3, {
+        session: 's', kind, allowFollowerRead: false, body: REQUEST.body, deadlineMs: 5000,
+        onInterrupted: () => {},
+        onForwardOutcome: (outcome) => arrived.push(`${kind} ${outcome.kind === 'done' && outcome.replies[0]!.kind}`),
+      });
+    const large = array(Array.from({ length: 1000 }, () => bulk(Buffer.alloc(1000))));
+    for (const request of toLeader) request.done({ kind: 'done', replies: [large] });
+    await clock.pass(100);
+    assert.ok(arrived.length === 4 && arrived.includes('read error') && arrived.includes('write array'), `${arrived}`);
+    assert.equal(env.memory.root.usedBytes, 0);
+  });

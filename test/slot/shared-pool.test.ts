@@ -2,6 +2,8 @@
  * Tests how a node's slots share the buffer pool. A slot may use memory that others leave unused, and is
  * always entitled to its own share.
  */
+import { MemoryTree } from '../../src/runtime/memory/tree.js';
+import { Reservation } from '../../src/runtime/memory/account.js';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
@@ -46,4 +48,19 @@ test('a slot that cannot shrink is not asked to on every report', () => {
   stuck.reportUsage(6300);
   for (let bytes = 1; bytes <= 1000; bytes++) growing.reportUsage(bytes);
   assert.equal(calls, 10);
+});
+
+test('a reservation shrinks the pool to a quarter, and fails beyond that', () => {
+  const memory = new MemoryTree();
+  memory.root.limitBytes = 800_000;
+  let shrinks = 0;
+  const slot = new SharedPool({ poolBytes: 640_000 }, memory).join(() => shrinks++);
+  assert.equal(slot.reportUsage(600_000), 600_000);
+  const query = new Reservation(memory.queries);
+  query.grow(640_000);
+  assert.equal(shrinks, 1);
+  assert.equal(slot.reportUsage(600_000), 160_000);
+  assert.throws(() => query.grow(1), /OOM .* queries/);
+  query.release();
+  assert.equal(slot.reportUsage(600_000), 600_000);
 });

@@ -10,6 +10,7 @@
  * of the priorities within it, so with separate sessions one node's compaction would compete equally with
  * another node's event loop.
  */
+import { SMALL_NODE_BYTES_MAX } from '../../runtime/memory/garbage-monitor.js';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -29,6 +30,8 @@ const MALLOC_ARENA_MAX = '10';
  * a 60 MB value is copied many times while it is processed (docs/reference/performance.md).
  */
 const GLIBC_TUNABLES = 'glibc.malloc.hugetlb=1';
+/** A node with little memory instead returns every large buffer to the system as soon as it is freed. */
+const SMALL_NODE_GLIBC_TUNABLES = 'glibc.malloc.mmap_threshold=131072';
 
 /**
  * Total number of libuv threads for all processes on this machine. These threads read from the storage engine
@@ -213,11 +216,14 @@ export class ChildProcesses {
   }
 
   private spawn(args: readonly string[]): ChildProcess {
+    const percent = this.supervision === undefined ? this.environment.TALUS_MEMORY_PERCENT : undefined;
+    const share = Number(percent ?? memoryPercent(this.processCount, this.supervision?.memoryPercent)) / 100;
+    const isSmall = share * memoryLimits().totalBytes <= SMALL_NODE_BYTES_MAX;
     return spawn(process.execPath, [...this.flags, join(packageRoot(), 'bin', 'talus.js'), ...args], {
       stdio: ['pipe', 'ignore', 'pipe', ...(this.supervision === undefined ? [] : ['ipc' as const])],
       env: {
         MALLOC_ARENA_MAX,
-        GLIBC_TUNABLES,
+        GLIBC_TUNABLES: isSmall ? SMALL_NODE_GLIBC_TUNABLES : GLIBC_TUNABLES,
         UV_THREADPOOL_SIZE: `${diskWorkers(this.processCount)}`,
         TALUS_MEMORY_PERCENT: `${memoryPercent(this.processCount)}`,
         ...this.environment,

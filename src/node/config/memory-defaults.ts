@@ -62,7 +62,7 @@ export function peerStreamBytesMax(memoryBytes: number): number {
 
 /** Returns what the memory accounts may hold together. The other half is for garbage and for LevelDB. */
 export function accountedBytesMax(memoryBytes: number): number {
-  return (Math.max(memoryBytes, NODE_BYTES_MIN) - FIXED_BYTES) / 2;
+  return Math.max(2 * POOL_BYTES_MIN, (memoryBytes - NODE_BYTES_MIN) / 2);
 }
 
 function memoryFraction(memoryBytes: number, divisor: number): number {
