@@ -59,9 +59,17 @@ export async function loadData(client: RespClient): Promise<void> {
     const writes = [client.query('SET', `string:${n}`, text(4_000_000))];
     for (let part = 0; part < 8; part++) {
       writes.push(client.query('RPUSH', `list:${n}`, ...text(1_000_000).match(/.{1000}/g)!));
-      writes.push(client.query('HSET', `hash:${n}`, ...text(250_000).match(/.{400}/g)!.flatMap((value, at) => [`${part}:${1000 + at}`, value])));
+      writes.push(
+        client.query(
+          'HSET',
+          `hash:${n}`,
+          ...text(250_000)
+            .match(/.{400}/g)!
+            .flatMap((value, at) => [`${part}:${1000 + at}`, value]),
+        ),
+      );
     }
- await Promise.all(writes);
+    await Promise.all(writes);
   }
   for (let from = 0; from < DOCUMENTS; from += 100)
     await Promise.all(

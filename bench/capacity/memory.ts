@@ -91,7 +91,8 @@ async function moveReplica(cluster: TalusCluster, signal: AbortSignal): Promise<
       `node-${from}`,
 
       `node-${to}`,
-      '--timeout', '30',
+      '--timeout',
+      '30',
     );
 }
 

@@ -3,7 +3,6 @@
  * graceful shutdown.
  */
 
-import { monitorGarbage } from '../runtime/memory/garbage-monitor.js';
 import type { TlsOptions } from 'node:tls';
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Boot, Topology } from '../cluster/topology.js';
@@ -24,6 +23,7 @@ import { type PeerServer, startPeerServer } from '../rpc/services/peer-server.js
 import type { GrpcTransport } from '../rpc/transport/grpc-transport.js';
 import type { PeerTransport } from '../rpc/transport/transport.js';
 import { type Env, pause, silentLog } from '../runtime/env.js';
+import { monitorGarbage } from '../runtime/memory/garbage-monitor.js';
 import { memoryLimits } from '../runtime/memory-limit.js';
 import { openProcessDirectory, waitForStopSignal } from '../runtime/process.js';
 import { awakeMs, cachedAwakeMs, systemEnv } from '../runtime/system-env.js';

@@ -211,7 +211,7 @@ export class Connection implements EvictableClient {
   }
 
   get progress(): number | undefined {
-    if (this.stream.unsentBytes > 0) return this.bytesSent - this.stream.unsentBytes;
+    if (this.stream.unsentBytes > 0) return this.bytesReceived + this.bytesSent - this.stream.unsentBytes;
     return this.input.partial === undefined || this.paused ? undefined : this.bytesReceived;
   }
 
@@ -415,6 +415,8 @@ export class Connection implements EvictableClient {
     const { memory } = this.options;
     const { replies } = memory.accounts;
     if (!replies.isOverLimit) return;
+    const ownBytes = this.outgoing.replyMemoryBytes;
+    if (ownBytes <= SMALL_BYTES || replies.admits(0, ownBytes)) return;
     memory.evictStalled(replies);
     if (bytes > SMALL_BYTES && replies.usedBytes > OVERDRAFT_FACTOR * replies.limitBytes)
       memory.evictLargest(replies);

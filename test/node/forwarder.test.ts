@@ -278,13 +278,21 @@ for (const name of ['repliesToPeers', 'repliesFromPeers'] as const)
     const arrived: string[] = [];
     for (const kind of ['read', 'read', 'read', 'write'] as const)
       forwarder.send(2, 7, 3, {
-        session: 's', kind, allowFollowerRead: false, body: REQUEST.body, deadlineMs: 5000,
+        session: 's',
+        kind,
+        allowFollowerRead: false,
+        body: REQUEST.body,
+        deadlineMs: 5000,
         onInterrupted: () => {},
-        onForwardOutcome: (outcome) => arrived.push(`${kind} ${outcome.kind === 'done' && outcome.replies[0]!.kind}`),
+        onForwardOutcome: (outcome) =>
+          arrived.push(`${kind} ${outcome.kind === 'done' && outcome.replies[0]!.kind}`),
       });
     const large = array(Array.from({ length: 1000 }, () => bulk(Buffer.alloc(1000))));
     for (const request of toLeader) request.done({ kind: 'done', replies: [large] });
     await clock.pass(100);
-    assert.ok(arrived.length === 4 && arrived.includes('read error') && arrived.includes('write array'), `${arrived}`);
+    assert.ok(
+      arrived.length === 4 && arrived.includes('read error') && arrived.includes('write array'),
+      `${arrived}`,
+    );
     assert.equal(env.memory.root.usedBytes, 0);
   });

@@ -2,10 +2,11 @@
  * Tests how a node's slots share the buffer pool. A slot may use memory that others leave unused, and is
  * always entitled to its own share.
  */
-import { MemoryTree } from '../../src/runtime/memory/tree.js';
-import { Reservation } from '../../src/runtime/memory/account.js';
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Reservation } from '../../src/runtime/memory/account.js';
+import { MemoryTree } from '../../src/runtime/memory/tree.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 
 /** One sixty-fourth of the pool (100 bytes) is headroom. */

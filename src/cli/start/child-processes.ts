@@ -10,12 +10,13 @@
  * of the priorities within it, so with separate sessions one node's compaction would compete equally with
  * another node's event loop.
  */
-import { SMALL_NODE_BYTES_MAX } from '../../runtime/memory/garbage-monitor.js';
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { packageRoot } from '../../rpc/grpc/package-root.js';
+import { SMALL_NODE_BYTES_MAX } from '../../runtime/memory/garbage-monitor.js';
 import { type MemoryLimits, memoryLimits } from '../../runtime/memory-limit.js';
 
 /**

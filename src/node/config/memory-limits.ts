@@ -14,7 +14,10 @@ import { accountedBytesMax, heapOverheadBytes, nodeMemoryBytes } from './memory-
  */
 export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: MemoryLimits): void {
   const { poolBytes, memoryPercent } = config;
-  const totalBytes = Math.max(accountedBytesMax(nodeMemoryBytes(limits, memoryPercent)), poolBytes + dirtyBytesLimit(config));
+  const totalBytes = Math.max(
+    accountedBytesMax(nodeMemoryBytes(limits, memoryPercent)),
+    poolBytes + dirtyBytesLimit(config),
+  );
   const heapBytes = Math.min(totalBytes, limits.heapBytes);
   memory.root.limitBytes = totalBytes;
   memory.pool.limitBytes = poolBytes;

@@ -29,7 +29,10 @@ export function monitorGarbage(env: Pick<Env, 'after'>, limitBytes: number): Tim
     const bytes = allocatedBytes();
     // Buffers are freed a moment after a collection, so the lowest value since then is the best estimate.
     liveBytes = Math.min(liveBytes, bytes);
-    if (bytes - liveBytes > GARBAGE_SHARE_MAX * limitBytes && process.memoryUsage.rss() > RESIDENT_SHARE_MAX * limitBytes) {
+    if (
+      bytes - liveBytes > GARBAGE_SHARE_MAX * limitBytes &&
+      process.memoryUsage.rss() > RESIDENT_SHARE_MAX * limitBytes
+    ) {
       collect();
       liveBytes = allocatedBytes();
     }
