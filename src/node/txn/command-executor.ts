@@ -15,6 +15,7 @@ import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env
 import { seededRandom } from '../../runtime/random.js';
 import { fromKeyName, toKeyName } from '../../slot/model/key-encoding.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
+import { Restarts } from '../../slot/state/pool/restarts.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import { groupBy } from '../../util/group-by.js';
 import type { LocksByGroup, TableCommand } from '../routing/dist-txn.js';
@@ -88,9 +89,16 @@ export class CommandExecutor {
     await this.loadLocked(locked);
     const replies: Reply[] = [];
     while (replies.length < commands.length) {
-      const fault = this.runOne(commands[replies.length]!, replies);
+      const command = commands[replies.length]!;
+      const fault = this.runOne(command, replies);
+      const { progress } = this.txns.forTable(command.tableId);
+      progress.restarts = fault && (progress.restarts ?? new Restarts(this, command.argv.length));
+      const state = this.getState(command.tableId);
+      const pagesAhead =
+        fault?.tableId === command.tableId ? progress.restarts!.onFault(state, fault.needs, 0) : [];
       if (fault !== undefined && !(await this.loadWithPrefetch(fault, commands, replies.length)))
         return error(NEEDS_WHOLE_TABLE);
+      if (pagesAhead.length > 0) await this.tables.readAhead(state, pagesAhead);
       await this.yieldIfNeeded();
     }
     return { replies, txns: this.txns };

@@ -17,16 +17,20 @@ import { positionOfRow } from '../../slot/engine/range-mapped-engine.js';
 import { fromKeyName, keyInState, rowName } from '../../slot/model/key-encoding.js';
 import { groupIdAt, groupIdOfKey, isByRange } from '../../slot/model/table-layout.js';
 import type { KeyRecord, Notice } from '../../slot/model/txn.js';
+import type { PageId } from '../../slot/state/pool/page-pool.js';
+import { READ_AHEAD_BYTES_MAX } from '../../slot/state/pool/restarts.js';
 import { SlotState } from '../../slot/state/slot-state.js';
 import { encodeWriteSet, type GenerationChanges, type WriteSet } from '../../slot/state/write-set.js';
 import { invariant } from '../../util/assert.js';
 import type { GroupKey } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { type RemoteRowsDeps, RemoteRowsEngine } from './remote-rows-engine.js';
+import { chunk } from './chunk.js';
+import { type RemoteRowsDeps, RemoteRowsEngine, RowsUnavailable } from './remote-rows-engine.js';
 import { TableTxn, type TableTxnDeps } from './table-txn.js';
 
 /** Limit on the bytes that one transaction fetches from slots. */
 const FETCHED_BYTES_MAX = 67_108_864;
+const READ_AHEAD_BATCH_PAGES = 64;
 /** Thrown when the transaction has fetched more than `FETCHED_BYTES_MAX`. */
 export class ReadLimitExceeded extends Error {
   override readonly name = 'ReadLimitExceeded';
@@ -39,6 +43,8 @@ export class ReadLimitExceeded extends Error {
 export class DistTxnTables {
   private readonly engines = new Map<number, RemoteRowsEngine>();
   private fetchedBytes = 0;
+  private bytesAhead = 0;
+  private isReadingAhead = false;
 
   constructor(
     private readonly txnId: string | undefined,
@@ -76,6 +82,20 @@ export class DistTxnTables {
   clearCache(): void {
     for (const engine of this.engines.values()) engine.clearCache();
     this.fetchedBytes = 0;
+    this.bytesAhead = 0;
+  }
+
+  /** Fetches pages that no command has asked for. They have their own limit, so that they fail no transaction. */
+  async readAhead(state: SlotState, pages: readonly PageId[]): Promise<void> {
+    this.isReadingAhead = true;
+    try {
+      for (const batch of chunk(pages, READ_AHEAD_BATCH_PAGES))
+        if (this.bytesAhead < READ_AHEAD_BYTES_MAX) await state.loadPages(batch);
+    } catch (error) {
+      if (!(error instanceof RowsUnavailable)) throw error;
+    } finally {
+      this.isReadingAhead = false;
+    }
   }
 
   /** Returns the keys that were read without a lock since the previous call. */
@@ -98,7 +118,8 @@ export class DistTxnTables {
       ...this.deps,
       groupOf: (name) => groupIdAt(table, positionOfRow(keyInState(0, name), isByRange(table))!),
       onBytesFetched: (bytes) => {
-        this.fetchedBytes += bytes;
+        if (this.isReadingAhead) this.bytesAhead += bytes;
+        else this.fetchedBytes += bytes;
         if (this.fetchedBytes > FETCHED_BYTES_MAX) throw new ReadLimitExceeded();
       },
     });

@@ -41,6 +41,7 @@ import type { ExpiryEntry } from '../state/expiry/expiry-window.js';
 import { hasExpired } from '../state/keyspace.js';
 import { expiresWithFields, expiryOf } from '../state/pool/cached-record.js';
 import { type Loader, signatureOfNeeds } from '../state/pool/loader.js';
+import { involvesPages, Restarts } from '../state/pool/restarts.js';
 import { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type GenerationCounter, WriteTxn } from '../state/write-txn.js';
@@ -61,7 +62,7 @@ export interface ExecutionHooks<R> {
   beforeBody(execution: EntryExecution<R>, bodyIndex: number): void;
 }
 
-type RecordFinder = Pick<Loader, 'missingRecordsOfEntry'>;
+type RecordFinder = Pick<Loader, 'missingRecordsOfEntry' | 'onAttempt'>;
 
 export class EntryExecution<R> {
   readonly entry: CommandEntry;
@@ -148,6 +149,7 @@ export class EntryExecution<R> {
    * to wait until a stall announcement is sent. With a `loader`, some records may be loaded inline.
    */
   resume(loader?: RecordFinder): readonly PageNeed[] | undefined {
+    loader?.onAttempt(this.progress);
     try {
       if (this.phase === 'keys') this.prefetchKeys(loader);
       if (this.phase === 'due') this.removeExpired();
@@ -159,9 +161,23 @@ export class EntryExecution<R> {
       }
       return undefined;
     } catch (error) {
-      if (error instanceof PageFault) return error.needs;
-      throw error;
+      if (!(error instanceof PageFault)) throw error;
+      if (involvesPages(error.needs)) this.progress.restarts ??= new Restarts(this, this.currentWeight);
+      return error.needs;
     }
+  }
+
+  /** The number of arguments that a restart processes again. */
+  private get currentWeight(): number {
+    const body = this.entry.bodies[this.bodyIndex];
+    return body?.kind === 'pipelined'
+      ? (body.commands[this.commandIndex]?.length ?? 0)
+      : this.stallAnnouncer.weight;
+  }
+
+  private resetProgress(): void {
+    this.progress.announcedEntries = 0;
+    this.progress.restarts = undefined;
   }
 
   onLoadFailed(needs: readonly PageNeed[], corruption: Error): void {
@@ -393,7 +409,7 @@ export class EntryExecution<R> {
         : this.stateMachine.applyInternal(txn, isEviction ? this.withEvictableKeys(command) : command);
     this.publish(txn);
     if (isEviction) this.evictedKeys += txn.notices.length;
-    this.progress.announcedEntries = 0;
+    this.resetProgress();
     return reply;
   }
 
@@ -414,7 +430,7 @@ export class EntryExecution<R> {
       );
       if (!failed) this.publish(txn);
       this.pipelinedReplies[this.commandIndex++] = reply;
-      this.progress.announcedEntries = 0;
+      this.resetProgress();
     }
     return this.pipelinedReplies;
   }
@@ -423,7 +439,7 @@ export class EntryExecution<R> {
     const txn = this.resetTxn();
     const replies = runAtomic(txn, batch, this.stateMachine, (position) => this.context(batch, position));
     this.publish(txn);
-    this.progress.announcedEntries = 0;
+    this.resetProgress();
     return replies;
   }
 

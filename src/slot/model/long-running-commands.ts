@@ -37,15 +37,17 @@ export interface LoopControl {
 export type CommandWeigher = (argv: Argv) => number;
 export const countArguments: CommandWeigher = (argv) => argv.length;
 
-/**
- * Announces an uninterrupted read of this many collection entries. Resolves once the announcement has been
- * sent.
- */
-export async function announceLongRead(
+/** Returns the stall to announce for an uninterrupted read of this many collection entries. */
+export function stallMsOfRead(entries: number): number {
+  return entries * MS_PER_ENTRY;
+}
+
+/** Announces a stall, and resolves once the announcement has been sent. */
+export async function announceAndWait(
   deps: Pick<LoopControl, 'announceStall'> & { readonly env: Pick<Env, 'defer'> },
-  entries: number,
+  stallMs: number,
 ): Promise<void> {
-  deps.announceStall(Math.min(entries * MS_PER_ENTRY, STALL_MS_MAX));
+  deps.announceStall(Math.min(stallMs, STALL_MS_MAX));
   for (let iteration = 0; iteration < ITERATIONS_TO_ANNOUNCE; iteration++) await yieldToEventLoop(deps.env);
 }
 

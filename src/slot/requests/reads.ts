@@ -15,13 +15,16 @@
  * wrote before the state was read, however long the process was paused. If the lease has expired, the read
  * requests a new read index, and its result is valid if this member has remained the leader throughout.
  */
+
 import { type Random, seededRandom } from '../../runtime/random.js';
 import type { LogPosition } from '../apply/applier.js';
 import type { EntryExecution } from '../apply/entry-execution.js';
+import { argumentCountOf } from '../model/log-entry.js';
 import { type CommandBatch, keysOfBody, type RequestBody } from '../model/request-body.js';
 import type { IndexTask } from '../model/secondary-index.js';
 import { PageFault, type PageNeed, type ReadContext, type ScriptUser, WriteAttempted } from '../model/txn.js';
 import { runIndexTask } from '../state/index/index-reader.js';
+import { involvesPages, Restarts } from '../state/pool/restarts.js';
 import { ReadOnlyTxn } from '../state/read-only-txn.js';
 import { LoadProgress, type ReadonlyLoadProgress } from '../state/scan/scan-index-loader.js';
 import { ReadView } from '../state/view.js';
@@ -196,6 +199,7 @@ export class Reads<R> {
     const keys = read.progress === undefined ? this.keysToPrefetch(read.request.body) : undefined;
     const uncached = keys && this.slot.loader.missingRecords(keys);
     if (uncached !== undefined) return this.onPageFault(read, uncached);
+    this.slot.loader.onAttempt(read.progress ?? NO_PROGRESS);
     try {
       const replies = this.execute(read.request.body, read.nowMs, read.progress ?? NO_PROGRESS, read);
       if (read.leased && !this.leaseHolds()) this.confirmLeadership(read, replies);
@@ -273,14 +277,17 @@ export class Reads<R> {
     if (read.progress === undefined)
       this.slot.shared.stats.keysFaulted += needs[0]?.kind === 'record' ? needs.length : 1;
     read.progress ??= new LoadProgress();
-    void this.slot.loader.loadThrottled(needs, read.progress, read).then((corruption) => {
+    if (involvesPages(needs))
+      read.progress.restarts ??= new Restarts(read, argumentCountOf(read.request.body));
+    const { readBytesMax } = this.slot.settings;
+    void this.slot.loader.loadThrottled(needs, read.progress, read, readBytesMax).then((corruption) => {
       if (corruption) this.rejectUnreadable(read, corruption);
       // The read completed while it was waiting for the load, so only this call can unpin the data that was
       // loaded for it.
       if (!read.isPending) return this.slot.loader.release(read);
       // A completed load counts as progress and postpones timeouts, even though no request has completed yet.
       this.requests.recordProgress();
-      if (this.slot.loader.bytesLoadedFor(read) > this.slot.settings.readBytesMax) this.rejectTooLarge(read);
+      if (this.slot.loader.bytesLoadedFor(read) > readBytesMax) this.rejectTooLarge(read);
       else this.requests.retryRead(read);
       this.slot.wake();
     });

@@ -16,6 +16,7 @@
  *   state pointer in the engine, and the old id is garbage collected in the background (see `Checkpointer`).
  */
 
+import type { InlinePageLoader } from './pool/restarts.js';
 import { type Engine, NOT_READY } from '../../storage/engine/engine.js';
 import { getNow } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
@@ -71,6 +72,7 @@ const SCAN_FACTOR = 5;
 export class SlotState {
   readonly buffer: WriteBuffer;
   readonly pages: PagePool;
+  inlineLoader: InlinePageLoader | undefined;
   readonly postings: PostingWriter;
   readonly watches = new Watches();
   readonly locks = new KeyLocks();
@@ -296,8 +298,12 @@ export class SlotState {
   }
 
   /** Like `loadUncached`, for pages. Returns the number of bytes added. */
-  loadPages(needs: readonly PageId[]): Promise<number> {
-    return this.pages.load(this.engine, this.stateId, needs, this.buffer.guard());
+  loadPages(needs: readonly PageId[], removals?: number): Promise<number> {
+    return this.pages.load(this.engine, this.stateId, needs, this.buffer.guard(), removals);
+  }
+
+  loadPageNow(page: PageId): boolean {
+    return this.pages.loadNow(this.engine, this.stateId, page);
   }
 
   /** Loads the next batch of the expiry index. */

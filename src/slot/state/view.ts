@@ -3,8 +3,8 @@
  * is shared with write transactions (`slot/state/write-txn.ts`), and `ReadView` serves reads.
  *
  * Access is synchronous. Each key has a *record*, and a large value also has *pages*, which are stored under
- * an id called its *generation*. If either is not in memory, the view throws `PageFault`, and the command
- * restarts after the load.
+ * an id called its *generation*. If either is not in memory and is not read inline, the view throws
+ * `PageFault`, and the command restarts after the load.
  *
  * Expired keys are invisible to both classes. A write transaction deletes the expired keys that it finds. A
  * read that finds one first waits for a *clock entry* (a log entry that carries only a timestamp), unless an
@@ -62,6 +62,7 @@ export abstract class BaseView implements View, PageReader {
   private lastKeyName = '';
   /** Number of collection entries that this attempt reads. */
   protected entriesRead = 0;
+  protected pagesMissed = 0;
   /**
    * True inside `dryRun`, where stored keys are treated as absent. A script uses this after a page fault, to
    * continue and discover which other keys it needs.
@@ -71,7 +72,7 @@ export abstract class BaseView implements View, PageReader {
   constructor(
     protected readonly state: SlotState,
     public nowMs: number,
-    private readonly progress: ReadonlyLoadProgress,
+    protected readonly progress: ReadonlyLoadProgress,
   ) {}
 
   abstract get(key: Buffer): KeyRecord | undefined;
@@ -168,7 +169,7 @@ export abstract class BaseView implements View, PageReader {
 
   prefetchTexts(keys: readonly Buffer[]): void {
     const missing = pagesOfLongStrings(this, keys).filter((pageId) => this.pageAt(pageId) === undefined);
-    if (missing.length > 0) throw new PageFault(missing.map((pageId) => ({ kind: 'page', ...pageId })));
+    if (missing.length > 0) this.loadOrFault(missing);
   }
 
   prefetchMembers(keys: readonly Buffer[]): void {
@@ -249,9 +250,22 @@ export abstract class BaseView implements View, PageReader {
   }
 
   readPage(pageId: PageId): TreePage {
+    const { restarts } = this.progress;
+    if (restarts !== undefined) restarts.pageAccesses++;
     const page = this.pageAt(pageId) ?? this.zeroPageAt(pageId);
-    if (page === undefined) throw new PageFault([{ kind: 'page', ...pageId }]);
-    return page;
+    if (page !== undefined) return page;
+    this.loadOrFault([pageId]);
+    return this.pageAt(pageId)!;
+  }
+
+  private loadOrFault(missing: readonly PageId[]): void {
+    this.pagesMissed += missing.length;
+    const { inlineLoader } = this.state;
+    const loaded = inlineLoader?.loadPagesInline(missing, this.pagesMissed, this.progress.restarts) ?? 0;
+    if (loaded < missing.length)
+      throw new PageFault(
+        missing.slice(loaded).map(({ generation, page }) => ({ kind: 'page', generation, page })),
+      );
   }
 
   /**
@@ -268,7 +282,7 @@ export abstract class BaseView implements View, PageReader {
 
   prefetchPages(generation: Generation, pages: readonly PageNumber[]): void {
     const missing = pages.filter((page) => this.pageAt({ generation, page }) === undefined);
-    if (missing.length > 0) throw new PageFault(missing.map((page) => ({ kind: 'page', generation, page })));
+    if (missing.length > 0) this.loadOrFault(missing.map((page) => ({ generation, page })));
   }
 
   willRead(entries: number): void {
@@ -304,7 +318,9 @@ export abstract class BaseView implements View, PageReader {
     if (this.isDryRun) return undefined;
     const cached = isHeadEnough ? this.state.findHead(name) : this.state.find(name);
     if (cached === undefined) throw new PageFault([{ kind: 'record', key }]);
-    return cached === 'absent' ? undefined : cached.record;
+    if (cached === 'absent') return undefined;
+    this.progress.restarts?.onRecord(name, cached.record);
+    return cached.record;
   }
 
   protected isExpired(expireAtMs: number | undefined): expireAtMs is number {

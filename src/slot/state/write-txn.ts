@@ -106,7 +106,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   constructor(
     state: SlotState,
     nowMs: number,
-    progress: LoadProgress,
+    override readonly progress: LoadProgress,
     private readonly generationCounter: GenerationCounter,
     /** Whether any client subscribes to keyspace events. */
     private readonly keyspaceEventsEnabled = false,
@@ -294,6 +294,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   /** Resets the transaction for the next command, discarding any uncommitted changes. */
   reset(): void {
     this.entriesRead = 0;
+    this.pagesMissed = 0;
     this.writes.clear();
     this.pageWrites = undefined;
     this.internalWrites = undefined;
@@ -434,6 +435,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   private currentRecord(key: Buffer, name: string, isHeadEnough: boolean): CompactRecord | undefined {
     const written = this.writes.get(name);
+    this.progress.restarts?.onRecord(name, written);
     if (written !== undefined || this.writes.has(name)) return written;
     return this.cleared ? undefined : this.storedRecord(key, name, isHeadEnough);
   }

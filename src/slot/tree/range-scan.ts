@@ -4,22 +4,20 @@
  * An entry's *rank* is its zero-based position in the tree. Only some pages are in memory. Reading or
  * prefetching any other page throws a *page fault*, after which the page is loaded from disk.
  *
- * Pages are read lazily and prefetched in growing windows. A scan that stops early has loaded few pages, and
+ * Pages are read lazily and prefetched in windows that grow geometrically. A scan that stops early has loaded few pages, and
  * a long scan causes few page faults, each of which restarts the command. A caller that needs the entire
  * range calls `readAhead` first, which reads only inner pages on each restart.
  */
 import { invariant } from '../../util/assert.js';
 import { type ByteList, equalsAt, unpackList } from './byte-list.js';
 import { cellCount, type InnerPage, type LeafPage } from './page.js';
-import { descend, type Pages, prefetchAll, selectByRank, type TreeRoot } from './tree.js';
+import { descend, type Pages, readAhead, selectByRank, type TreeRoot } from './tree.js';
 
-/** Size of the first prefetch window, in pages. */
-const READ_AHEAD_PAGES_MIN = 4;
 /**
- * Size of the largest prefetch window. A scan may stop at any time, and should not have loaded much more than
- * it has read.
+ * A scan prefetches this many times the leaves that it has read. It may stop at any time, and should not have
+ * loaded much more than it has read.
  */
-const WINDOW_PAGES_MAX = 256;
+const WINDOW_FACTOR = 3;
 
 /**
  * A scan that has read more than this many entries is assumed to read its entire range, and announces that
@@ -45,12 +43,10 @@ interface LeafRange {
   readonly to: number;
 }
 
-/** An inner page on the scan's path, with the progress of prefetching its children. */
+/** An inner page on the scan's path. */
 interface Level {
   readonly page: InnerPage;
   index: number;
-  /** Index of the first child, in scan direction, that has not been prefetched. */
-  prefetchFrom: number;
 }
 
 /**
@@ -117,13 +113,13 @@ function* scanLeaves(
   if (remaining <= 0) return;
   const [path] = descend(pages, root, [selectByRank(direction === 1 ? from : to - 1)]);
   const { page, index } = path!.at(-1)!;
-  const levels = path!.slice(0, -1).map((step): Level => {
-    return { page: step.page as InnerPage, index: step.index, prefetchFrom: step.index + direction };
-  });
-  const window = { pages: READ_AHEAD_PAGES_MIN };
-  let leaf: LeafPage | undefined = page as LeafPage;
+  const levels = path!
+    .slice(0, -1)
+    .map((step): Level => ({ page: step.page as InnerPage, index: step.index }));
+  let leavesPrefetched = 1;
+  let leaf = page as LeafPage;
   let start = index;
-  while (leaf !== undefined) {
+  for (let leavesRead = 1; ; leavesRead++) {
     const range: LeafRange =
       direction === 1
         ? { leaf, from: start, to: Math.min(cellCount(leaf), start + remaining) }
@@ -134,53 +130,36 @@ function* scanLeaves(
       isAnnounced = true;
       pages.willRead?.(to - from);
     }
-    leaf = remaining > 0 ? nextLeaf(pages, levels, direction, remaining, window) : undefined;
-    if (leaf !== undefined) start = direction === 1 ? 0 : cellCount(leaf) - 1;
+    if (remaining === 0) return;
+    if (leavesRead === leavesPrefetched && !pages.allInMemory) {
+      const entries = Math.min(remaining, WINDOW_FACTOR * Math.max(to - from - remaining, cellCount(leaf)));
+      const first = direction === 1 ? to - remaining : from + remaining - entries;
+      leavesPrefetched += readAhead(
+        pages,
+        root,
+        first,
+        first + entries,
+        direction * WINDOW_FACTOR * leavesRead,
+      );
+    }
+    leaf = nextLeaf(pages, levels, direction);
+    start = direction === 1 ? 0 : cellCount(leaf) - 1;
   }
 }
 
 /** Advances `levels` to the next leaf and returns it. The caller must ensure that there is a next leaf. */
-function nextLeaf(
-  pages: Pages,
-  levels: Level[],
-  direction: Direction,
-  remaining: number,
-  window: { pages: number },
-): LeafPage {
+function nextLeaf(pages: Pages, levels: Level[], direction: Direction): LeafPage {
   let depth = levels.length - 1;
   while (!hasChild(levels[depth]!.page, levels[depth]!.index + direction)) depth--;
   levels[depth]!.index += direction;
   for (;;) {
     const level = levels[depth]!;
-    if (level.index === level.prefetchFrom) prefetchChildren(pages, level, direction, remaining, window);
     const page = pages.read(level.page.children[level.index]!);
     if (page.kind === 'leaf') return page;
     depth++;
     const index = direction === 1 ? 0 : cellCount(page) - 1;
-    levels[depth] = { page, index, prefetchFrom: index };
+    levels[depth] = { page, index };
   }
-}
-
-/** Prefetches the next children, until the window is full or they cover the remaining entries. */
-function prefetchChildren(
-  pages: Pages,
-  level: Level,
-  direction: Direction,
-  remaining: number,
-  window: { pages: number },
-): void {
-  const { children, counts } = level.page;
-  const wanted: number[] = [];
-  let entries = 0;
-  let index = level.index;
-  while (hasChild(level.page, index) && entries < remaining && wanted.length < window.pages) {
-    wanted.push(children[index]!);
-    entries += counts[index]!;
-    index += direction;
-  }
-  level.prefetchFrom = index;
-  window.pages = Math.min(2 * window.pages, WINDOW_PAGES_MAX);
-  prefetchAll(pages, wanted);
 }
 
 function hasChild(page: InnerPage, index: number): boolean {

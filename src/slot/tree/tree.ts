@@ -65,6 +65,8 @@ export interface Pages {
    * are loaded together.
    */
   prefetch?(pages: readonly PageNumber[]): void;
+  /** True if prefetching is unnecessary. */
+  readonly allInMemory?: boolean;
   /** Announces that this many entries are about to be read. May throw like `read`. */
   willRead?(entries: number): void;
   /** Reports new content and the pages that it replaces, so that the size of the leaves can be tracked. */
@@ -210,10 +212,10 @@ export function rankOf(path: Path): number {
 
 /**
  * Prefetches all pages for the ranks in [`from`, `to`), level by level, for a command that will read all of
- * them.
+ * them. `limit` restricts it to the first leaves or, if negative, to the last ones. Returns the number of leaves.
  */
-export function readAhead(pages: Pages, root: TreeRoot, from: number, to: number): void {
-  if (from >= to) return;
+export function readAhead(pages: Pages, root: TreeRoot, from: number, to: number, limit = to): number {
+  if (from >= to) return 0;
   // Rank of the first entry under the level's first page. It may be less than `from`.
   let start = 0;
   let level = [root.page];
@@ -233,9 +235,11 @@ export function readAhead(pages: Pages, root: TreeRoot, from: number, to: number
         rank = end;
       }
     }
-    prefetchAll(pages, children);
     level = children;
+    if (depth === root.height - 1) level = limit < 0 ? children.slice(limit) : children.slice(0, limit);
+    prefetchAll(pages, level);
   }
+  return level.length;
 }
 
 /** Yields every page of the tree, level by level. The pages of a level are loaded together. */

@@ -1,5 +1,6 @@
 /** Gives queries and background work access to a slot's postings and documents, in time slices. */
 
+import { involvesPages, Restarts } from '../pool/restarts.js';
 import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../../runtime/env.js';
 import { Reservation } from '../../../runtime/memory/account.js';
 import type { MemoryTree } from '../../../runtime/memory/tree.js';
@@ -153,11 +154,13 @@ class SlotIndexReader extends SlotPostingReader implements IndexReader {
     try {
       for (;;) {
         this.checkState();
+        loader.onAttempt(progress);
         try {
           // The read that started this task has already waited for the keys that expire by `nowMs`.
           return read(new ReadView(state, this.nowMs, progress, Number.POSITIVE_INFINITY));
         } catch (error) {
           if (!(error instanceof PageFault)) throw error;
+          if (involvesPages(error.needs)) progress.restarts ??= new Restarts(progress, 0);
           const corruption = await loader.loadThrottled(error.needs, progress, progress);
           if (corruption) throw corruption;
         }

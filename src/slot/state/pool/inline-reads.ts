@@ -12,6 +12,8 @@ import { type Env, isLoopBudgetSpent } from '../../../runtime/env.js';
 
 /** Further uncached keys of one request go to the thread pool, where they are read in parallel. */
 export const INLINE_KEYS_MAX = 64;
+/** The same for the pages of one attempt, which may be much larger. */
+export const INLINE_PAGES_MAX = 24;
 const DEBT_MS_MAX = 5;
 /** The share of time that may be spent waiting for the disk. */
 const WAITING_SHARE = 0.05;
@@ -23,9 +25,13 @@ export class InlineReads {
   /** Without a target, or with a target of 0, there are no inline reads. */
   constructor(private readonly settings: { readonly inlineReadMicros?: number }) {}
 
+  get isEnabled(): boolean {
+    return (this.settings.inlineReadMicros ?? 0) > 0;
+  }
+
   /** Returns the start time to pass to `end` if an inline read is allowed now. */
   begin(env: Pick<Env, 'monotonicMs' | 'loopIterationMs'>): number | undefined {
-    if (!this.settings.inlineReadMicros || isLoopBudgetSpent(env)) return undefined;
+    if (!this.isEnabled || isLoopBudgetSpent(env)) return undefined;
     const nowMs = env.monotonicMs();
     this.debtMs = Math.max(0, this.debtMs - WAITING_SHARE * (nowMs - this.updatedAtMs));
     this.updatedAtMs = nowMs;

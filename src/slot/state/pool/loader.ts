@@ -5,8 +5,8 @@
  * Command handlers are synchronous. When one needs a *record* (a key and its small value) or a *page* (part
  * of a large value) that is not in memory, it throws a page fault that lists its needs, and is run again
  * after the load. The records of a request's declared keys are loaded before it runs, synchronously if that is
- * fast (`slot/state/pool/inline-reads.ts`). Each slot (shard) has one loader, and all slots of a node share the
- * pool.
+ * fast (`slot/state/pool/inline-reads.ts`). Pages are also read synchronously if a restart would discard much
+ * work (`slot/state/pool/restarts.ts`). Each slot (shard) has one loader, and all slots of a node share the pool.
  *
  * An *owner* is the read or log entry for which data is loaded. The data is pinned until its owner finishes.
  * Otherwise, owners that together need more than the pool holds would evict each other's records forever. An
@@ -19,18 +19,19 @@
 import type { Env } from '../../../runtime/env.js';
 import { isCorruption } from '../../../storage/corruption.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
-import { invariant } from '../../../util/assert.js';
 import { ChurnMap } from '../../../util/churn-map.js';
 import { toKeyName } from '../../model/key-encoding.js';
-import { announceLongRead } from '../../model/long-running-commands.js';
+import { announceAndWait, stallMsOfRead } from '../../model/long-running-commands.js';
 import type { PageNeed } from '../../model/txn.js';
 import { scanPinName } from '../scan/scan-index.js';
-import { type LoadProgress, loadScanRange } from '../scan/scan-index-loader.js';
+import { type LoadProgress, loadScanRange, type ReadonlyLoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
-import { INLINE_KEYS_MAX } from './inline-reads.js';
+import { INLINE_KEYS_MAX, INLINE_PAGES_MAX } from './inline-reads.js';
 import { type PageId, pagePinName } from './page-pool.js';
+import { NO_PIN, Pins } from './pins.js';
 import type { PoolStats } from './pool-stats.js';
 import { RecordLoads } from './record-loads.js';
+import { type InlinePageLoader, involvesPages, READ_AHEAD_BYTES_MAX, type Restarts } from './restarts.js';
 import type { PoolMember, SharedPool } from './shared-pool.js';
 
 /**
@@ -42,6 +43,10 @@ const EVICTION_TARGET_RATIO = 0.9;
  * checkpoint that completes in the meantime invalidates only the current batch.
  */
 const LOAD_BATCH_SIZE = 256;
+/** While pinned data keeps the pool over its limit, reads that have loaded more than this take turns. */
+const SMALL_READ_BYTES = 256 * 1024;
+/** The first batch of pages is smaller, because their size is not known yet. */
+const FIRST_PAGE_BATCH_SIZE = 32;
 const INLINE_LOADS_PER_TRIM = 16;
 /** Maximum number of records and pages to evict before yielding the event loop. */
 const EVICTIONS_PER_PASS_MAX = 2000;
@@ -57,9 +62,21 @@ export interface LoaderDeps {
 // biome-ignore lint/suspicious/noConfusingVoidType: A successful load passes on a promise without a value.
 type LoadResult = Error | void;
 
-export class Loader {
+/** What an attempt was missing. */
+interface Fault {
+  readonly needs: readonly PageNeed[];
+  readonly progress: LoadProgress;
+  readonly owner: object;
+  readonly pagesAhead: readonly PageId[];
+  /** `PagePool.removals` at the time of the attempt. */
+  readonly removals: number;
+}
+
+export class Loader implements InlinePageLoader {
   private readonly pins = new Pins();
   private readonly loadedBytes = new WeakMap<object, number>();
+  /** The bytes of pages that each read may load. Log entries have no limit. */
+  private readonly readLimits = new WeakMap<object, number>();
   /**
    * While pinned data keeps the pool over its limit, eviction is retried only once the pool has grown to this
    * size or the pin count has dropped below `retryEvictionBelowPins`.
@@ -68,9 +85,10 @@ export class Loader {
   private retryEvictionBelowPins = 0;
   private shrinking = false;
   private inlineLoads = 0;
+  private isTrimDeferred = false;
   private readonly records: RecordLoads;
   private readonly recordsForOverwrite: RecordLoads;
-  private readonly pagesInFlight = new ChurnMap<string, Promise<void>>();
+  private readonly pagesInFlight = new ChurnMap<string, Promise<number>>();
   /**
    * The one read that may currently exceed the slot's share of the pool. Other oversized reads wait for it to
    * finish.
@@ -81,7 +99,7 @@ export class Loader {
    * The most recently announced long read. A long read blocks the event loop, so the node first announces the
    * stall to its peers, which would otherwise consider it down.
    */
-  private longRead: Promise<LoadResult> = Promise.resolve();
+  private longRead: Promise<void> = Promise.resolve();
   private readonly member: PoolMember;
 
   constructor(
@@ -90,6 +108,7 @@ export class Loader {
   ) {
     this.member = deps.shared.pool.join(() => deps.env.defer(() => this.trim()));
     state.cachedRecords.policy = this.member;
+    state.inlineLoader = this;
     const recordLoads = (forOverwrite: boolean): RecordLoads =>
       new RecordLoads((keys, names) => {
         deps.shared.stats.recordsLoaded += keys.length;
@@ -109,21 +128,24 @@ export class Loader {
    * that error. Never rejects, because any other failure is fatal.
    */
   load(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<LoadResult> {
+    const pagesAhead = progress.restarts?.onFault(this.state, needs, this.deps.env.loopIterationMs()) ?? [];
+    const fault = { needs, progress, owner, pagesAhead, removals: this.state.pages.removals };
     const names = needs.map(pinNameOf);
     this.pins.add(owner, names);
     this.deps.shared.stats.faults++;
     // Evict before the load rather than after it, because the owner needs the loaded data.
     this.trim();
     const [first] = needs;
-    const isOneRecord = needs.length === 1 && first!.kind === 'record';
-    const loading = isOneRecord
-      ? this.loadRecord(first!, names[0]!)
-      : this.loadAll(needs, names, progress, owner);
+    const isOneRecord = needs.length === 1 && first!.kind === 'record' && !progress.restarts?.stallMs;
+    const loading = isOneRecord ? this.loadRecord(first!, names[0]!) : this.loadAll(fault, names);
     return loading.catch((error) =>
-      isCorruption(error)
-        ? this.loadAlone(needs, progress).catch(this.onLoadFailed)
-        : this.onLoadFailed(error),
+      isCorruption(error) ? this.loadAlone(fault).catch(this.onLoadFailed) : this.onLoadFailed(error),
     );
+  }
+
+  /** Called before each attempt, to time it. */
+  onAttempt({ restarts }: ReadonlyLoadProgress): void {
+    restarts?.onAttempt(this.deps.env.loopIterationMs());
   }
 
   /**
@@ -208,15 +230,54 @@ export class Loader {
     }
     stats.recordsLoaded++;
     stats.recordsLoadedInline++;
-    // The record is not pinned, so nothing may be evicted before the command has run.
-    if (++this.inlineLoads % INLINE_LOADS_PER_TRIM === 0) this.deps.env.defer(() => this.trim());
+    this.trimLater();
+    return true;
+  }
+
+  /** Data that was read inline may be unpinned, so nothing may be evicted before the command has run. */
+  private trimLater(): void {
+    if (this.isTrimDeferred || ++this.inlineLoads % INLINE_LOADS_PER_TRIM !== 0) return;
+    this.isTrimDeferred = true;
+    this.deps.env.defer(() => {
+      this.isTrimDeferred = false;
+      this.trim();
+    });
+  }
+
+  loadPagesInline(pages: readonly PageId[], misses: number, restarts: Restarts | undefined): number {
+    const { env, shared } = this.deps;
+    const { inlineReads } = shared.pool;
+    const isPreferred = inlineReads.isEnabled && restarts?.prefersInline(pages.length) === true;
+    if (!isPreferred && misses > INLINE_PAGES_MAX) return 0;
+    const tryLoad = (page: PageId): boolean => {
+      const startedMs = isPreferred ? env.loopIterationMs() : inlineReads.begin(env);
+      if (startedMs === undefined || (isPreferred && !restarts.hasTime(startedMs))) return false;
+      const isLoaded = this.loadPageInline(page, restarts?.owner);
+      if (isPreferred) restarts.readMs += env.loopIterationMs() - startedMs;
+      else inlineReads.end(env, startedMs);
+      return isLoaded;
+    };
+    let loaded = 0;
+    while (loaded < pages.length && tryLoad(pages[loaded]!)) loaded++;
+    return loaded;
+  }
+
+  private loadPageInline(page: PageId, owner: object | undefined): boolean {
+    if (owner !== undefined && (this.isOverLimit(owner) || !this.tryTakeTurn(owner))) return false;
+    const { bytes } = this.state.pages;
+    if (!this.state.loadPageNow(page)) return false;
+    this.deps.shared.stats.pagesLoaded++;
+    this.trimLater();
+    if (owner === undefined) return true;
+    this.pins.pin(owner, pagePinName(page));
+    this.loadedBytes.set(owner, this.bytesLoadedFor(owner) + this.state.pages.bytes - bytes);
     return true;
   }
 
   /** Loads are shared between owners, so the corruption that failed one may be in another owner's data. */
-  private async loadAlone(needs: readonly PageNeed[], progress: LoadProgress): Promise<void> {
+  private async loadAlone({ needs, progress, removals }: Fault): Promise<void> {
     for (const need of needs) {
-      if (need.kind === 'page') await this.state.loadPages([need]);
+      if (need.kind === 'page') await this.state.loadPages([need], removals);
       if (need.kind === 'record' && !this.isCached(pinNameOf(need), need.forOverwrite))
         await this.state.loadUncached([need.key], [pinNameOf(need)], need.forOverwrite);
       if (need.kind === 'expiries') await this.state.loadExpiries();
@@ -232,29 +293,31 @@ export class Loader {
 
   /**
    * Like `load`, for an owner that can wait. Only one owner that exceeds the slot's share of the pool
-   * proceeds at a time.
+   * proceeds at a time. The load stops early once the owner has loaded more than `bytesMax`.
    */
-  loadThrottled(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<LoadResult> {
-    const isSmall = this.bytesLoadedFor(owner) <= this.member.shareBytes && !needs.some(isStallAnnouncement);
-    return isSmall ? this.load(needs, progress, owner) : this.loadInTurn(needs, progress, owner);
-  }
-
-  private async loadInTurn(
+  loadThrottled(
     needs: readonly PageNeed[],
     progress: LoadProgress,
     owner: object,
+    bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<LoadResult> {
-    if (this.bytesLoadedFor(owner) > this.member.shareBytes) {
-      while (this.oversizedOwner !== undefined && this.oversizedOwner !== owner) {
-        await new Promise<void>((resolve) => this.oversizedWaiters.push(resolve));
-      }
-      this.oversizedOwner = owner;
-    }
-    if (!needs.some(isStallAnnouncement)) return this.load(needs, progress, owner);
-    // Announce long reads one at a time. Otherwise they would all run back to back, with no other work in
-    // between.
-    this.longRead = this.longRead.then(() => this.load(needs, progress, owner));
-    return this.longRead;
+    if (involvesPages(needs)) this.readLimits.set(owner, bytesMax);
+    return this.load(needs, progress, owner);
+  }
+
+  private isOverLimit(owner: object): boolean {
+    return this.bytesLoadedFor(owner) > (this.readLimits.get(owner) ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Returns false if the owner must wait for an oversized read before it loads more pages. */
+  private tryTakeTurn(owner: object, bytesAhead = 0): boolean {
+    const { shareBytes } = this.member;
+    const bytesMax = this.deps.env.memory.pool.isOverLimit
+      ? Math.min(SMALL_READ_BYTES, shareBytes)
+      : shareBytes;
+    if (!this.readLimits.has(owner) || this.bytesLoadedFor(owner) + bytesAhead <= bytesMax) return true;
+    this.oversizedOwner ??= owner;
+    return this.oversizedOwner === owner;
   }
 
   /** Returns the bytes of pages loaded for this owner so far. */
@@ -271,7 +334,7 @@ export class Loader {
     this.state.cachedRecords.onUnpinned(pinCount - this.pins.size);
     if (this.oversizedOwner === owner) {
       this.oversizedOwner = undefined;
-      this.oversizedWaiters.shift()?.();
+      for (const wake of this.oversizedWaiters.splice(0)) wake();
     }
     this.trim();
   }
@@ -300,7 +363,8 @@ export class Loader {
     const { records, pages, hasMore } = state.evict(bytes, pins, EVICTIONS_PER_PASS_MAX);
     stats.recordsEvicted += records;
     stats.pagesEvicted += pages;
-    const slackBytes = budgetBytes * (1 - EVICTION_TARGET_RATIO);
+    // A pass visits all pinned data, so the distance between passes must grow with it.
+    const slackBytes = Math.max(budgetBytes, this.cleanBytes) * (1 - EVICTION_TARGET_RATIO);
     this.retryEvictionAtBytes = this.cleanBytes + slackBytes;
     this.retryEvictionBelowPins = pins.size / 2;
     if (!hasMore) return;
@@ -312,12 +376,8 @@ export class Loader {
     });
   }
 
-  private async loadAll(
-    needs: readonly PageNeed[],
-    names: readonly string[],
-    progress: LoadProgress,
-    owner: object,
-  ): Promise<void> {
+  private async loadAll(fault: Fault, names: readonly string[]): Promise<void> {
+    const { needs, progress, owner } = fault;
     const { state } = this;
     for (let from = 0; from < needs.length; from += LOAD_BATCH_SIZE) {
       const loads = new Set<Promise<void>>();
@@ -329,43 +389,73 @@ export class Loader {
       await Promise.all(loads);
     }
     const pages = needs.filter((need) => need.kind === 'page');
-    if (pages.length > 0) await this.loadPages(pages, owner);
+    if (pages.length > 0) await this.loadPages(pages, fault);
+    if (fault.pagesAhead.length > 0) await this.readAhead(fault, progress.restarts!);
     for (const need of needs) {
       if (need.kind === 'expiries') await state.loadExpiries();
       if (need.kind === 'range') await loadScanRange(state, need.scanRange, progress);
-      if (need.kind !== 'announceStall') continue;
-      await announceLongRead(this.deps, need.entries);
       // Allow twice as many entries, because each further announcement restarts the command.
-      progress.announcedEntries = 2 * need.entries;
+      if (need.kind === 'announceStall') progress.announcedEntries = 2 * need.entries;
     }
+    // An announcement for an earlier attempt may have run out during the load.
+    const stallMs = stallMsOfRead(progress.announcedEntries / 2) + (progress.restarts?.stallMs ?? 0);
+    if (stallMs === 0) return;
+    if (!this.readLimits.has(owner)) return announceAndWait(this.deps, stallMs);
+    // Announce long reads one at a time. Otherwise they would all run back to back, with no other work in
+    // between.
+    this.longRead = this.longRead.then(() => announceAndWait(this.deps, stallMs));
+    await this.longRead;
   }
 
   /** Loads the pages, except those that another owner is already loading. Waits for those loads instead. */
-  private async loadPages(pages: readonly PageId[], owner: object): Promise<void> {
+  private async loadPages(pages: readonly PageId[], { owner, removals }: Fault): Promise<void> {
     const { pagesInFlight } = this;
-    const otherLoads = new Set<Promise<void>>();
-    const toLoad = pages.filter((page) => {
-      const existingLoad = pagesInFlight.get(pagePinName(page));
-      if (existingLoad !== undefined) otherLoads.add(existingLoad);
-      return existingLoad === undefined;
-    });
-    for (const batch of batches(toLoad)) {
-      const loading = this.loadPageBatch(batch, owner);
-      const names = batch.map(pagePinName);
-      for (const name of names) pagesInFlight.set(name, loading);
-      try {
-        await loading;
-      } finally {
-        for (const name of names) if (pagesInFlight.get(name) === loading) pagesInFlight.delete(name);
+    for (
+      let from = 0, to = FIRST_PAGE_BATCH_SIZE;
+      from < pages.length;
+      from = to, to += Math.min(to, LOAD_BATCH_SIZE)
+    ) {
+      while (!this.tryTakeTurn(owner)) await new Promise<void>((wake) => this.oversizedWaiters.push(wake));
+      if (this.isOverLimit(owner)) return;
+      const otherLoads = new Set<Promise<number>>();
+      const batch = new Map<string, PageId>();
+      for (const page of pages.slice(from, to)) {
+        const name = pagePinName(page);
+        if (pagesInFlight.has(name)) otherLoads.add(pagesInFlight.get(name)!);
+        else if (!this.state.pages.has(page)) batch.set(name, page);
       }
+      const bytes = batch.size === 0 ? 0 : await this.loadPageBatch(batch, removals);
+      this.loadedBytes.set(owner, this.bytesLoadedFor(owner) + bytes);
+      await Promise.all(otherLoads);
     }
-    await Promise.all(otherLoads);
   }
 
-  private async loadPageBatch(batch: readonly PageId[], owner: object): Promise<void> {
-    this.deps.shared.stats.pagesLoaded += batch.length;
-    const bytes = await this.state.loadPages(batch);
-    this.loadedBytes.set(owner, this.bytesLoadedFor(owner) + bytes);
+  private async loadPageBatch(batch: ReadonlyMap<string, PageId>, removals: number): Promise<number> {
+    this.deps.shared.stats.pagesLoaded += batch.size;
+    const loading = this.state.loadPages([...batch.values()], removals);
+    for (const name of batch.keys()) this.pagesInFlight.set(name, loading);
+    try {
+      return await loading;
+    } finally {
+      for (const name of batch.keys()) this.pagesInFlight.delete(name);
+      this.member.reportUsage(this.cleanBytes);
+    }
+  }
+
+  /** The owner has not asked for these pages, so neither their size nor their corruption makes it fail. */
+  private async readAhead({ pagesAhead, owner, removals }: Fault, restarts: Restarts): Promise<void> {
+    for (let at = 0; at < pagesAhead.length; at += FIRST_PAGE_BATCH_SIZE) {
+      if (restarts.bytesAhead >= READ_AHEAD_BYTES_MAX || !this.tryTakeTurn(owner, restarts.bytesAhead))
+        return;
+      const batch = pagesAhead.slice(at, at + FIRST_PAGE_BATCH_SIZE);
+      for (const page of batch) this.pins.pin(owner, pagePinName(page));
+      this.deps.shared.stats.pagesLoaded += batch.length;
+      try {
+        restarts.bytesAhead += await this.state.loadPages(batch, removals);
+      } catch (error) {
+        if (!isCorruption(error)) throw error;
+      }
+    }
   }
 }
 
@@ -381,85 +471,4 @@ export function signatureOfNeeds(needs: readonly PageNeed[]): string {
   return JSON.stringify(
     needs.map((need) => [pinNameOf(need), need.kind === 'record' && need.forOverwrite === true]),
   );
-}
-
-/** No key, page or scan range has this name. */
-const NO_PIN = '\u{1ff}';
-
-function isStallAnnouncement({ kind }: PageNeed): boolean {
-  return kind === 'announceStall';
-}
-
-function* batches<Item>(items: readonly Item[]): Iterable<readonly Item[]> {
-  for (let at = 0; at < items.length; at += LOAD_BATCH_SIZE) yield items.slice(at, at + LOAD_BATCH_SIZE);
-}
-
-interface OwnerPins {
-  /** A name occurs once for each time that the owner has pinned it. */
-  readonly names: string[];
-  loads: number;
-}
-
-/**
- * Tracks the records, pages and scan index blocks that must stay in memory because an owner that is waiting
- * for a load will need them again.
- *
- * Pins last until the owner finishes. It restarts after each load, so two owners that together need more than
- * the pool holds would otherwise evict each other's keys forever. The pinned data is limited by the number of
- * requests that a slot accepts and, for a read, by the reply size limit.
- */
-class Pins {
-  private readonly byOwner = new ChurnMap<object, OwnerPins>();
-  /** Number of pins on each name. */
-  private readonly pinCounts = new ChurnMap<string, number>();
-
-  /** Number of distinct pinned names. */
-  get size(): number {
-    return this.pinCounts.size;
-  }
-
-  has(name: string): boolean {
-    return this.pinCounts.has(name);
-  }
-
-  /** Pins the needed data for an owner, which is identified by object identity. */
-  add(owner: object, names: readonly string[]): void {
-    const pinned = this.pinsOf(owner);
-    pinned.loads++;
-    for (const name of names) if (name !== NO_PIN) this.addPin(pinned, name);
-  }
-
-  /** Pins data that is already in memory. */
-  pin(owner: object, name: string): void {
-    this.addPin(this.pinsOf(owner), name);
-  }
-
-  private addPin({ names }: OwnerPins, name: string): void {
-    names.push(name);
-    this.pinCounts.set(name, (this.pinCounts.get(name) ?? 0) + 1);
-  }
-
-  private pinsOf(owner: object): OwnerPins {
-    let pinned = this.byOwner.get(owner);
-    if (pinned === undefined) {
-      pinned = { names: [], loads: 0 };
-      this.byOwner.set(owner, pinned);
-    }
-    return pinned;
-  }
-
-  /** Returns the number of loads that the owner has requested. */
-  loadCountOf(owner: object): number {
-    return this.byOwner.get(owner)?.loads ?? 0;
-  }
-
-  unpinAll(owner: object): void {
-    for (const name of this.byOwner.get(owner)?.names ?? []) {
-      const remaining = (this.pinCounts.get(name) ?? 0) - 1;
-      if (remaining < 0) invariant(false, 'buffer pool entry was unpinned twice', { name });
-      if (remaining === 0) this.pinCounts.delete(name);
-      else this.pinCounts.set(name, remaining);
-    }
-    this.byOwner.delete(owner);
-  }
 }

@@ -15,7 +15,8 @@
  */
 
 import { CorruptionError } from '../../../storage/corruption.js';
-import type { Engine } from '../../../storage/engine/engine.js';
+import { type Engine, NOT_READY } from '../../../storage/engine/engine.js';
+import { getNow } from '../../../storage/engine/rows.js';
 import { invariant } from '../../../util/assert.js';
 import { pageKey } from '../../model/page-keys.js';
 import type { Generation } from '../../model/value-body.js';
@@ -88,10 +89,8 @@ export function pagePinName({ generation, page }: PageId): string {
 
 export class PagePool {
   private pageTables = new Map<string, PageTable>();
-  /**
-   * Counts the calls to `retire` and `clear`, so that `load` can detect one that happened during its read.
-   */
-  private retirements = 0;
+  /** Changes whenever pages cease to exist, so that `load` can tell an outdated request from corruption. */
+  removals = 0;
   /** The hand of the clock eviction algorithm. Each pass continues where the previous one stopped. */
   private clockHand = this.allPages();
   /** Number of pages examined since the last eviction. */
@@ -121,6 +120,11 @@ export class PagePool {
     if (cached.content === undefined) invariant(false, 'read of a freed page', { ...generation, page });
     cached.wasRecentlyUsed = true;
     return cached.content;
+  }
+
+  /** Returns true if the page is cached, or is known to have been freed. */
+  has({ generation, page }: PageId): boolean {
+    return this.pageTables.get(generation.name)?.pages.has(page) === true;
   }
 
   isFullyCached({ name }: Generation): boolean {
@@ -163,7 +167,7 @@ export class PagePool {
       reclaims.put(generation);
       this.garbageBytes += bytes;
     }
-    this.retirements++;
+    this.removals++;
   }
 
   private discardWrites(generation: Generation): void {
@@ -182,7 +186,7 @@ export class PagePool {
     this.clockHand = this.allPages();
     this.bytes = 0;
     this.mayHaveReclaimRows = true;
-    this.retirements++;
+    this.removals++;
   }
 
   /** Called once a frozen layer is in the engine. */
@@ -191,6 +195,7 @@ export class PagePool {
     for (const row of pages) {
       // A freed page is never requested again, so its tombstone can be dropped.
       if (row.content !== undefined) continue;
+      this.removals++;
       const cached = this.pageTables.get(row.generation.name)?.pages.get(row.page);
       if (cached === row) this.drop(cached);
     }
@@ -200,37 +205,48 @@ export class PagePool {
    * Loads pages from the engine and returns the number of bytes added. A page that was cached in the meantime
    * is not overwritten. `isStillValid` reports whether the rows that were read are still current.
    *
-   * `stateId` is the engine key prefix of the replica's data.
+   * `stateId` is the engine key prefix of the replica's data, and `removals` is from when the pages were missed.
    */
   async load(
     engine: Engine,
     stateId: number,
     needs: readonly PageId[],
     isStillValid: () => boolean,
+    removals = this.removals,
   ): Promise<number> {
-    const { retirements } = this;
-    const missing = needs.filter(
-      ({ generation, page }) => !this.pageTables.get(generation.name)?.pages.has(page),
-    );
+    const missing = needs.filter((page) => !this.has(page));
     const rows = await engine.getMany(
       missing.map(({ generation, page }) => pageKey(stateId, generation, page)),
     );
     if (!isStillValid()) return 0;
     const before = this.bytes;
-    missing.forEach(({ generation, page }, i) => {
-      const bytes = rows[i];
-      // A missing page may belong to a generation that was retired during the read. Otherwise it indicates
-      // corruption, and the command would fault forever.
-      if (bytes === undefined && retirements !== this.retirements) return;
-      if (bytes === undefined && !isSparse(page))
-        throw new CorruptionError(
-          `the storage engine is corrupt: page ${page} of generation ${generation.name} in state ${stateId} is missing`,
-        );
-      const pageTable = this.getOrCreatePageTable(generation);
-      if (pageTable.pages.has(page)) return;
-      this.cache(pageTable, page, bytes === undefined ? ZERO_PAGE : decodePage(bytes), 0);
+    missing.forEach((page, i) => {
+      // The page may have been removed since it was missed. A sparse page is removed only with its generation.
+      if (rows[i] !== undefined || isSparse(page.page) || removals === this.removals)
+        this.addLoaded(stateId, page, rows[i]);
     });
     return this.bytes - before;
+  }
+
+  /** Reads a page synchronously. If that fails, it returns false, and `load` reports the error. */
+  loadNow(engine: Engine, stateId: number, pageId: PageId): boolean {
+    try {
+      const bytes = getNow(engine, pageKey(stateId, pageId.generation, pageId.page));
+      if (bytes !== NOT_READY) this.addLoaded(stateId, pageId, bytes);
+      return bytes !== NOT_READY;
+    } catch {
+      return false;
+    }
+  }
+
+  private addLoaded(stateId: number, { generation, page }: PageId, bytes: Buffer | undefined): void {
+    if (this.has({ generation, page })) return;
+    if (bytes === undefined && !isSparse(page))
+      throw new CorruptionError(
+        `the storage engine is corrupt: page ${page} of generation ${generation.name} in state ${stateId} is missing`,
+      );
+    const content = bytes === undefined ? ZERO_PAGE : decodePage(bytes);
+    this.cache(this.getOrCreatePageTable(generation), page, content, 0);
   }
 
   /**

@@ -14,6 +14,7 @@ import type { ScanPosition, ScanRange } from '../../model/txn.js';
 import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
 import { RECORDS } from '../buffer/row-kinds.js';
 import type { CachedRecord } from '../pool/cached-record.js';
+import type { Restarts } from '../pool/restarts.js';
 import { decodeRecordHead } from '../record-codec.js';
 import type { SlotState } from '../slot-state.js';
 import { scanPinName } from './scan-index.js';
@@ -32,6 +33,8 @@ export class LoadProgress {
   loads = 0;
   /** See `View.taskResult`. */
   taskResult: unknown;
+  /** Set from the first fault that involves pages until the command completes. */
+  restarts: Restarts | undefined;
 
   /**
    * `announcedEntries` is the number of collection entries that the command may read without yielding,

@@ -1,0 +1,76 @@
+/** Reference counts on the data in the buffer pool that must not be evicted. */
+import { invariant } from '../../../util/assert.js';
+import { ChurnMap } from '../../../util/churn-map.js';
+
+/** No key, page or scan range has this name. */
+export const NO_PIN = '\u{1ff}';
+
+interface OwnerPins {
+  /** A name occurs once for each time that the owner has pinned it. */
+  readonly names: string[];
+  loads: number;
+}
+
+/**
+ * Tracks the records, pages and scan index blocks that must stay in memory because an owner that is waiting
+ * for a load will need them again.
+ *
+ * Pins last until the owner finishes. It restarts after each load, so two owners that together need more than
+ * the pool holds would otherwise evict each other's keys forever. The pinned data is limited by the number of
+ * requests that a slot accepts and, for a read, by the reply size limit.
+ */
+export class Pins {
+  private readonly byOwner = new ChurnMap<object, OwnerPins>();
+  /** Number of pins on each name. */
+  private readonly pinCounts = new ChurnMap<string, number>();
+
+  /** Number of distinct pinned names. */
+  get size(): number {
+    return this.pinCounts.size;
+  }
+
+  has(name: string): boolean {
+    return this.pinCounts.has(name);
+  }
+
+  /** Pins the needed data for an owner, which is identified by object identity. */
+  add(owner: object, names: readonly string[]): void {
+    const pinned = this.pinsOf(owner);
+    pinned.loads++;
+    for (const name of names) if (name !== NO_PIN) this.addPin(pinned, name);
+  }
+
+  /** Pins data that is already in memory. */
+  pin(owner: object, name: string): void {
+    this.addPin(this.pinsOf(owner), name);
+  }
+
+  private addPin({ names }: OwnerPins, name: string): void {
+    names.push(name);
+    this.pinCounts.set(name, (this.pinCounts.get(name) ?? 0) + 1);
+  }
+
+  private pinsOf(owner: object): OwnerPins {
+    let pinned = this.byOwner.get(owner);
+    if (pinned === undefined) {
+      pinned = { names: [], loads: 0 };
+      this.byOwner.set(owner, pinned);
+    }
+    return pinned;
+  }
+
+  /** Returns the number of loads that the owner has requested. */
+  loadCountOf(owner: object): number {
+    return this.byOwner.get(owner)?.loads ?? 0;
+  }
+
+  unpinAll(owner: object): void {
+    for (const name of this.byOwner.get(owner)?.names ?? []) {
+      const remaining = (this.pinCounts.get(name) ?? 0) - 1;
+      if (remaining < 0) invariant(false, 'buffer pool entry was unpinned twice', { name });
+      if (remaining === 0) this.pinCounts.delete(name);
+      else this.pinCounts.set(name, remaining);
+    }
+    this.byOwner.delete(owner);
+  }
+}
