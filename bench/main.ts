@@ -21,6 +21,7 @@ import { EXIT, type Verdict } from './report.js';
 import { updateReadme } from './results.js';
 import { runVectors } from './search/vectors.js';
 import { runSoak } from './soak/soak.js';
+import { runColdCommands } from './storage/cold-commands.js';
 import { runRanges } from './storage/ranges.js';
 import { runStorage } from './storage/runner.js';
 import { runBaselines } from './throughput/baselines.js';
@@ -64,6 +65,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   vectors: [runVectors, 'recall and query rate of KNN search, compared with Redis vector sets'],
   ranges: [runRanges, 'ascending keys in range-partitioned and hash-partitioned tables'],
   storage: [runStorage, 'data larger than memory, restarts, large collections and snapshots'],
+  cold: [runColdCommands, 'CPU time of each command on large keys that are not in memory'],
   capacity: [runCapacity, 'one node with ten times more data than cache, compared with Kvrocks'],
   scale: [runScale, 'throughput, memory and restart time of one node at 3 GB and at 30 GB'],
   reclaim: [runReclaim, 'disk space after deletes, expiry, a flush and overwrites'],

@@ -66,7 +66,7 @@ const EXEMPT = [
  * Low enough that the smaller size also fills leaf and inner pages, so that both sizes use the same code
  * paths.
  */
-const SMALL_PAGES: BodyLimits = {
+export const SMALL_PAGES: BodyLimits = {
   inlineEntriesMax: 8,
   inlineBytesMax: 256,
   pageBytesTarget: 256,

@@ -117,7 +117,7 @@ export class NodeHeartbeat {
     const liveness = this.peers.get(peer);
     if (liveness === undefined) return;
     liveness.stopping = stopping;
-    if (busyMs > 0) liveness.lastSeenMs = this.env.monotonicMs() + busyMs;
+    if (busyMs > 0) liveness.lastSeenMs = Math.max(liveness.lastSeenMs, this.env.monotonicMs() + busyMs);
   }
 
   private scheduleHeartbeat(): void {

@@ -16,7 +16,6 @@
  *   state pointer in the engine, and the old id is garbage collected in the background (see `Checkpointer`).
  */
 
-import type { InlinePageLoader } from './pool/restarts.js';
 import { type Engine, NOT_READY } from '../../storage/engine/engine.js';
 import { getNow } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
@@ -42,6 +41,7 @@ import type { EvictionResult } from './pool/pool-stats.js';
 import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
+import type { InlinePageLoader } from './pool/restarts.js';
 import { decodeRecord, isStringHead } from './record-codec.js';
 import { ScanIndex } from './scan/scan-index.js';
 import type { SlotUsage } from './usage/slot-usage.js';

@@ -1,6 +1,5 @@
 /** Gives queries and background work access to a slot's postings and documents, in time slices. */
 
-import { involvesPages, Restarts } from '../pool/restarts.js';
 import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../../runtime/env.js';
 import { Reservation } from '../../../runtime/memory/account.js';
 import type { MemoryTree } from '../../../runtime/memory/tree.js';
@@ -21,6 +20,7 @@ import { PageFault, type View } from '../../model/txn.js';
 import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
 import { type NamedRow, POSTINGS } from '../buffer/row-kinds.js';
 import type { Loader } from '../pool/loader.js';
+import { involvesPages, Restarts } from '../pool/restarts.js';
 import { LoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
 import { ReadView } from '../view.js';

@@ -1,0 +1,114 @@
+/**
+ * The `cold` benchmark: the CPU time of each command on large keys with an empty buffer pool. The limit is three
+ * times its time with a full pool, plus the time to read the pages that it uses once.
+ *
+ * Commands are applied as log entries in this process, on a real storage engine. The times include all threads.
+ */
+import { setImmediate } from 'node:timers/promises';
+import { nodeConfigSchema } from '../../src/node/config/config.js';
+import { chunk } from '../../src/node/txn/chunk.js';
+import { COLD_KINDS, expand } from '../../test/complexity/cold-cases.js';
+import { ColdStore, entryOf, PageTrace, recordLoads } from '../../test/complexity/cold-store.js';
+import { OptionValues, parseArgs } from '../arguments.js';
+import { quantile, Report, type Verdict } from '../report.js';
+
+const SETTINGS = nodeConfigSchema.parse({});
+/** A command with a list of elements, or a loop in a script, uses one in this many. */
+const ELEMENTS_PER_REPETITION = 50;
+const BATCH_ROWS = 256;
+/** Short cases are repeated for about this long. */
+const CASE_MS = 100;
+const ROUNDS_MAX = 31;
+/** The first cold run also compiles the command, so a case above its limit gets at least this many rounds. */
+const ROUNDS_TO_FAIL = 5;
+
+type Sample = Readonly<Record<'coldMs' | 'warmMs' | 'readMs' | 'pages' | 'faults', number>>;
+const limitOf = ({ warmMs, readMs }: Sample): number => 3 * warmMs + readMs;
+
+export async function runColdCommands(args: readonly string[]): Promise<Verdict> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: { elements: { type: 'string', default: '500000' }, only: { type: 'string', default: '.' } },
+  });
+  const n = new OptionValues(values).count('elements');
+  const report = new Report('cold');
+  const row = (cells: readonly (string | number)[], name: string): void =>
+    report.line(`${cells.map((cell) => String(cell).padStart(9)).join('')}  ${name.slice(0, 90)}`);
+  row(['cold ms', 'limit ms', 'warm ms', 'read ms', 'pages', 'faults', ''], `${n} elements`);
+  for (const { kind, fill, calls } of COLD_KINDS) {
+    const lines = calls.filter((line) => new RegExp(values.only).test(`${kind}: ${line}`));
+    if (lines.length === 0) continue;
+    const store = await ColdStore.create(expand(fill, n));
+    let passed = 0;
+    try {
+      for (const line of lines) {
+        const sample = await measure(
+          store,
+          line,
+          entryOf(expand(line, n, Math.ceil(n / ELEMENTS_PER_REPETITION))),
+        );
+        const { coldMs, warmMs, readMs, pages, faults } = sample;
+        const isWithin = coldMs <= limitOf(sample);
+        if (isWithin) passed++;
+        const times = [coldMs, limitOf(sample), warmMs, readMs].map((ms) => ms.toFixed(2));
+        row([...times, pages, faults, isWithin ? 'ok' : 'OVER'], `${kind}: ${line}`);
+      }
+    } finally {
+      await store.close();
+    }
+    report.check(`${kind}: ${passed} of ${lines.length} cases are within the limit`, passed === lines.length);
+  }
+  return report.finish();
+}
+
+/** Returns the medians of an odd number of rounds. */
+async function measure(store: ColdStore, line: string, entry: Buffer): Promise<Sample> {
+  const samples: Sample[] = [];
+  const median = (field: keyof Sample): number =>
+    quantile(
+      samples.map((sample) => sample[field]),
+      0.5,
+    );
+  for (;;) {
+    const rounds = samples.push(await runRound(store, line, entry));
+    const result = {
+      ...samples.at(-1)!,
+      coldMs: median('coldMs'),
+      warmMs: median('warmMs'),
+      readMs: median('readMs'),
+    };
+    const isLongEnough = rounds >= ROUNDS_MAX || rounds * result.coldMs >= CASE_MS;
+    if (rounds % 2 === 1 && isLongEnough && (result.coldMs <= limitOf(result) || rounds >= ROUNDS_TO_FAIL))
+      return result;
+  }
+}
+
+async function runRound(store: ColdStore, line: string, entry: Buffer): Promise<Sample> {
+  const trace = new PageTrace();
+  let slot = await store.open(SETTINGS);
+  const loaded = recordLoads(slot.state);
+  const run = async (): Promise<void> => {
+    const failure = (await slot.apply(entry)).find(({ kind }) => kind === 'error');
+    if (failure !== undefined && !line.startsWith('!'))
+      throw new Error(`${line}: ${JSON.stringify(failure)}`);
+  };
+  const coldMs = await trace.during(() => cpuMsOf(run));
+  const { faults } = slot.shared.stats;
+  slot = await store.open(SETTINGS);
+  const used = loaded.pages.filter((page) => trace.has(page));
+  const readMs = await cpuMsOf(async () => {
+    for (const batch of chunk(loaded.keys, BATCH_ROWS)) await slot.state.load(batch);
+    for (const batch of chunk(used, BATCH_ROWS)) await slot.state.loadPages(batch);
+  });
+  // Pages that were only prefetched do not count toward the limit.
+  await slot.state.loadPages(loaded.pages);
+  return { coldMs, readMs, warmMs: await cpuMsOf(run), pages: used.length, faults };
+}
+
+async function cpuMsOf(run: () => Promise<void>): Promise<number> {
+  await setImmediate();
+  const before = process.cpuUsage();
+  await run();
+  const { user, system } = process.cpuUsage(before);
+  return (user + system) / 1000;
+}
