@@ -27,7 +27,7 @@ const ADDITIONS: Readonly<Record<string, { readonly fill?: string; readonly call
       msetnx K v S v
       msetex 2 K v S v ex 100
       pksetexat K 4000000000 v
-      bitfield K <incrby u8 $0000 1>
+      bitfield K <incrby u8 1$000 1>
       eval "for i=1,R do redis.call('setbit',KEYS[1],i*7919%N*800,1) end" 1 K`,
   },
   hash: {
@@ -69,7 +69,7 @@ const ADDITIONS: Readonly<Record<string, { readonly fill?: string; readonly call
   sketches: { calls: '' },
   filters: {
     fill: 'bf.insert K capacity N0 items <e$>',
-    calls: 'bf.card K\nbf.info K\n! bf.reserve K 0.1 9\nmulti ; <bf.add K n$ ;> exec',
+    calls: 'bf.insert K items <n$>\nbf.card K\nbf.info K\n! bf.reserve K 0.1 9\nmulti ; <bf.add K n$ ;> exec',
   },
   'cuckoo filters': {
     fill: 'cf.insert K capacity N0 items <e$>',

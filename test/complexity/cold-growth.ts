@@ -28,8 +28,8 @@ export async function findColdGrowth(n: number, mode: Mode): Promise<readonly st
   const found: string[] = [];
   try {
     for (const { kind, fill, calls } of COLD_KINDS) {
-      const small = await overheadsAt(n, fill, calls, mode);
-      const large = await overheadsAt(n * FACTOR, fill, calls, mode);
+      const small = await overheadsAt(n, fill, calls, mode, found);
+      const large = await overheadsAt(n * FACTOR, fill, calls, mode, found);
       for (const [at, line] of calls.entries())
         if (large[at]! > Math.max(NEGLIGIBLE_OVERHEAD[mode.reads], OVERHEAD_GROWTH_MAX * small[at]!))
           found.push(
@@ -42,14 +42,15 @@ export async function findColdGrowth(n: number, mode: Mode): Promise<readonly st
   }
 }
 
-async function overheadsAt(n: number, fill: string, calls: readonly string[], mode: Mode): Promise<number[]> {
+async function overheadsAt(n: number, fill: string, calls: readonly string[], mode: Mode, failures: string[]): Promise<number[]> {
   const store = await ColdStore.create(expand(fill, n));
   try {
     const overheads: number[] = [];
     for (const line of calls) {
       const plain = expand(line, n, n / 4);
       const commands = mode.wrap === undefined ? plain : mode.wrap(plain);
-      overheads.push(commands === undefined ? 0 : await overheadOf(store, line, commands, mode));
+      const overhead = commands && (await overheadOf(store, line, commands, mode).catch((error) => void failures.push(`${error}`)));
+      overheads.push(overhead ?? 0);
     }
     return overheads;
   } finally {

@@ -199,7 +199,7 @@ export class Reads<R> {
     const keys = read.progress === undefined ? this.keysToPrefetch(read.request.body) : undefined;
     const uncached = keys && this.slot.loader.missingRecords(keys);
     if (uncached !== undefined) return this.onPageFault(read, uncached);
-    this.slot.loader.onAttempt(read.progress ?? NO_PROGRESS);
+    if (read.progress !== undefined) this.slot.loader.onAttempt(read.progress);
     try {
       const replies = this.execute(read.request.body, read.nowMs, read.progress ?? NO_PROGRESS, read);
       if (read.leased && !this.leaseHolds()) this.confirmLeadership(read, replies);

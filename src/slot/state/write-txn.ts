@@ -17,6 +17,7 @@
 
 import {
   FEATURE_LEVEL,
+  MEASURED_TRIMS_LEVEL,
   PATTERN_CLAIMS_LEVEL,
   TABLE_LIMITS_LEVEL,
   UNCHANGED_HASH_WRITES_LEVEL,
@@ -121,6 +122,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   get writesUnchangedHashes(): boolean {
     return this.featureLevel >= UNCHANGED_HASH_WRITES_LEVEL;
+  }
+
+  get measuresTrims(): boolean {
+    return this.featureLevel >= MEASURED_TRIMS_LEVEL;
   }
 
   get recordsSizes(): boolean {

@@ -60,6 +60,8 @@ export interface Pages {
    */
   allocate(): PageNumber;
   free(page: PageNumber): void;
+  /** Like `free`, for leaves that the tree has not read. */
+  freeLeaves?(leaves: readonly PageNumber[]): void;
   /**
    * Throws like `read` if any of these pages is not in memory, and reports all the missing ones so that they
    * are loaded together.
@@ -266,6 +268,7 @@ export function freeSubtrees(pages: Pages, subtreeRoots: readonly PageNumber[], 
     for (const number of level) pages.free(number);
     level = nextLevel;
   }
+  if (pages.freeLeaves !== undefined) return pages.freeLeaves(level);
   for (const number of level) pages.free(number);
 }
 

@@ -158,13 +158,18 @@ class OpenPaged extends OpenTrees<PagedTree> implements EditedBody {
       ...original,
       roots,
       fieldExpiry,
-      bytes: this.pages.sizeAfter(original.bytes, original.roots, roots),
+      bytes: this.pages.sizeAfter(original.bytes, roots),
     };
   }
 }
 
-function openPaged(body: PagedBody, isList: boolean, deps: PageReader): OpenPaged {
-  const pages = new GenerationPages(deps, body.generation, body.roots);
+function openPaged(body: PagedBody, isList: boolean, deps: PageReader & Partial<PageWriter>): OpenPaged {
+  const pages = new GenerationPages(
+    deps,
+    body.generation,
+    body.roots,
+    body.bytes !== undefined && deps.measuresTrims,
+  );
   const { pageBytesTarget } = deps.limits;
   const tree = (root: TreeRoot): PagedTree =>
     isList ? new PagedItems(pages, root, pageBytesTarget) : new PagedOrdered(pages, root, pageBytesTarget);
@@ -185,7 +190,7 @@ function buildPaged(
     built.build(tree.texts);
     return built.root;
   });
-  const size = deps.recordsSizes && { bytes: pages.sizeAfter(0, [], roots) };
+  const size = deps.recordsSizes && { bytes: pages.sizeAfter(0, roots) };
   return { form: 'paged', generation, roots, fieldExpiry, ...size };
 }
 

@@ -11,11 +11,11 @@
  * changes and which pages are not in memory. All trees of one body share a single space of page numbers.
  */
 
+import { pushAll } from '../../../util/lists.js';
 import type { BodyLimits, Generation } from '../../model/value-body.js';
 import type { Change, Direction, EditableItems, EditableOrdered, Pair } from '../../model/value-handles.js';
 import { sortedIndexes } from '../../tree/key-sort.js';
 import { OrderedTree } from '../../tree/ordered-tree.js';
-import { cellCount, pageSize } from '../../tree/page.js';
 import { PositionalTree } from '../../tree/positional-tree.js';
 import {
   descend,
@@ -26,6 +26,7 @@ import {
   type TreeRoot,
 } from '../../tree/tree.js';
 import type { PageId } from '../pool/page-pool.js';
+import { CollectionSize } from './collection-size.js';
 
 /** Read access to pages, as the current command sees them. */
 export interface PageReader {
@@ -53,6 +54,8 @@ export interface PageWriter extends PageReader {
   newGeneration(key: Buffer): Generation;
   /** Whether a new paged collection records its size. */
   readonly recordsSizes: boolean;
+  /** Whether range deletions are measured (`slot/state/values/collection-size.ts`). */
+  readonly measuresTrims?: boolean | undefined;
 }
 
 /** Shorter reads do not use read-ahead. */
@@ -71,9 +74,7 @@ const INDIVIDUAL_LOOKUPS_MAX = 8;
 export class GenerationPages implements Pages {
   /** Whether any page was written or freed. */
   changed = false;
-  /** The net change in the size and the number of entries of the leaves, except those that were freed unread. */
-  private addedBytes = 0;
-  private addedEntries = 0;
+  private lazySize: CollectionSize | undefined;
   private nextPage: PageNumber;
   /** The first page number that was unused when the collection was opened. */
   private readonly newFrom: PageNumber;
@@ -81,7 +82,9 @@ export class GenerationPages implements Pages {
   constructor(
     private readonly deps: PageReader | PageWriter,
     private readonly generation: Generation,
-    roots: readonly TreeRoot[],
+    private readonly roots: readonly TreeRoot[],
+    /** If true, the edit must end with `sizeAfter`, which frees the leaves of deleted ranges. */
+    private readonly measuresTrims = false,
   ) {
     this.newFrom = roots.reduce((next, root) => Math.max(next, root.nextPage), 1);
     this.nextPage = this.newFrom;
@@ -116,26 +119,26 @@ export class GenerationPages implements Pages {
   }
 
   countLeaves(content: TreePage, replaced: readonly { readonly page: TreePage }[]): void {
-    if (content.kind !== 'leaf') return;
-    this.addedBytes += pageSize(content);
-    this.addedEntries += cellCount(content);
-    for (const { page } of replaced) {
-      this.addedBytes -= pageSize(page);
-      this.addedEntries -= cellCount(page);
-    }
+    this.size.countLeaves(content, replaced);
   }
 
-  /**
-   * Returns the size of the collection after its changes. The leaves of a deleted range are not read, so their
-   * entries are assumed to have had the average size.
-   */
-  sizeAfter(bytes: number, before: readonly TreeRoot[], after: readonly TreeRoot[]): number {
-    const entriesOf = (roots: readonly TreeRoot[]): number =>
-      roots.reduce((sum, { count }) => sum + count, 0);
-    const accounted = entriesOf(before) + this.addedEntries;
-    return accounted <= 0
-      ? 0
-      : Math.max(0, Math.round((bytes + this.addedBytes) * (entriesOf(after) / accounted)));
+  freeLeaves(leaves: readonly PageNumber[]): void {
+    if (this.measuresTrims) pushAll(this.size.deletedLeaves, leaves);
+    else for (const leaf of leaves) this.free(leaf);
+  }
+
+  /** Returns the size of the collection after its changes. */
+  sizeAfter(bytesBefore: number, after: readonly TreeRoot[]): number {
+    const { size } = this;
+    if (!this.measuresTrims) return size.assumeAverage(bytesBefore, after);
+    const bytes = size.measure(bytesBefore, after, this.deps.limits.pageBytesTarget);
+    for (const leaf of size.deletedLeaves) this.free(leaf);
+    return bytes;
+  }
+
+  private get size(): CollectionSize {
+    this.lazySize ??= new CollectionSize(this, this.roots);
+    return this.lazySize;
   }
 
   private put(page: PageNumber, content: TreePage | undefined): void {
