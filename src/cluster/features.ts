@@ -114,6 +114,8 @@ export const SKIP_INITIAL_SCAN_LEVEL = 8;
 export const TXN_DROPS_INDEXES_LEVEL = 8;
 /** From this level on, setting a hash field to its current value counts as a write of the key. */
 export const UNCHANGED_HASH_WRITES_LEVEL = 8;
+/** From this level on, deleting a large part of a sorted set rebuilds its member tree, which gives different pages. */
+export const MEMBER_REBUILD_LEVEL = 8;
 /** From this level on, the recorded size of a collection reflects the size of the entries in a deleted range. */
 export const MEASURED_TRIMS_LEVEL = 8;
 /** From this level on, `SORT` in a script claims all keys that may match its patterns. */

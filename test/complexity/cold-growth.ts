@@ -42,14 +42,22 @@ export async function findColdGrowth(n: number, mode: Mode): Promise<readonly st
   }
 }
 
-async function overheadsAt(n: number, fill: string, calls: readonly string[], mode: Mode, failures: string[]): Promise<number[]> {
+async function overheadsAt(
+  n: number,
+  fill: string,
+  calls: readonly string[],
+  mode: Mode,
+  failures: string[],
+): Promise<number[]> {
   const store = await ColdStore.create(expand(fill, n));
   try {
     const overheads: number[] = [];
     for (const line of calls) {
       const plain = expand(line, n, n / 4);
       const commands = mode.wrap === undefined ? plain : mode.wrap(plain);
-      const overhead = commands && (await overheadOf(store, line, commands, mode).catch((error) => void failures.push(`${error}`)));
+      const overhead =
+        commands &&
+        (await overheadOf(store, line, commands, mode).catch((error) => void failures.push(`${error}`)));
       overheads.push(overhead ?? 0);
     }
     return overheads;

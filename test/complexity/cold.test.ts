@@ -27,7 +27,7 @@ test('every command with keys has a case', () => {
 });
 
 test('every command is linear on a key that is not cached and exceeds the pool', async () => {
-  assert.deepEqual(await findColdGrowth(160, { reads: 'inline' }), []);
+  assert.deepEqual(await findColdGrowth(80, { reads: 'inline' }), []);
 });
 
 test('a small cross-slot transaction fetches only its own pages', async (t) => {

@@ -1,4 +1,4 @@
-/** The recorded size of a collection after range deletions. */
+/** Range deletions in large collections: the recorded size, and the rebuild of a sorted set. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { pagedValueOf } from '../../src/slot/state/pool/cached-record.js';
@@ -46,4 +46,17 @@ test('an entry of level 7 keeps its estimate, which a later removal corrects', a
   const slot = await (await mixedList(t, 300, 1000))();
   assert.equal(await sizeAfter(slot, 'ltrim K 300 -1', 7), Math.round((1_540_000 * 1000) / 1298));
   assert.equal(await sizeAfter(slot, 'lpop K'), 49_950);
+});
+
+test('a sorted set has the same members after a rebuild as after deletions at level 7', async (t) => {
+  const store = await ColdStore.create(expand('zadd K <$ e$>', 3000));
+  t.after(() => store.close());
+  const check = expand('zscan K 0 count N ; zmscore K <e$> ; zadd K <7 e$> ; zrange K 0 -1 withscores', 3000);
+  for (const range of ['0 1500', '700 2500', '1 -1']) {
+    const repliesAt = async (featureLevel: number): Promise<unknown> => {
+      const slot = await store.open({ poolBytes: 4096 });
+      return slot.apply(entryOf([...expand(`zremrangebyrank K ${range}`, 0), ...check], featureLevel));
+    };
+    assert.deepEqual(await repliesAt(8), await repliesAt(7));
+  }
 });

@@ -5,8 +5,9 @@
  * settings would choose, and a size estimated from a few sampled elements. See docs/internals/key-layout.md for how
  * Talus actually stores values. Idle times and access frequencies are not stored with keys.
  */
+
 import { bulk, error, integer, NULL, type Reply } from '../../resp/reply.js';
-import type { Pair, ReadContext, StringRecord, View } from '../../slot/model/txn.js';
+import type { Fields, Pair, ReadContext, StringRecord, View } from '../../slot/model/txn.js';
 import { integerArgument, isKeyword, parseInteger } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
 import { type Args, CommandError, type LocalCommand, type ReadCommand } from '../core/command-spec.js';
@@ -215,7 +216,20 @@ function estimateValueBytes(view: View, key: Buffer, samples: number): number | 
   }
   if ('head' in record) return moduleTypes[record.kind].memoryUsage(view, key);
   const elements = record.kind === 'zset' ? view.sorted(key).members : view.fields(key);
-  return extrapolateBytes(elements.count, pairLengths(elements.all()), samples);
+  return extrapolateBytes(
+    elements.count,
+    pairLengths(samples < elements.count ? scanInSteps(elements, samples) : elements.all()),
+    samples,
+  );
+}
+
+/** Unlike `all`, this does not load the entire collection first. */
+function* scanInSteps(fields: Fields, count: number): Iterable<Pair> {
+  for (let position: number | undefined = 0; position !== undefined; ) {
+    const page = fields.scan(position, count);
+    yield* page.pairs;
+    position = page.next;
+  }
 }
 
 function* lengths(items: Iterable<Buffer>): Iterable<number> {

@@ -18,6 +18,7 @@
 import {
   FEATURE_LEVEL,
   MEASURED_TRIMS_LEVEL,
+  MEMBER_REBUILD_LEVEL,
   PATTERN_CLAIMS_LEVEL,
   TABLE_LIMITS_LEVEL,
   UNCHANGED_HASH_WRITES_LEVEL,
@@ -126,6 +127,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   get measuresTrims(): boolean {
     return this.featureLevel >= MEASURED_TRIMS_LEVEL;
+  }
+
+  get rebuildsMembers(): boolean {
+    return this.featureLevel >= MEMBER_REBUILD_LEVEL;
   }
 
   get recordsSizes(): boolean {

@@ -46,7 +46,7 @@ export const NO_BYTES = Buffer.alloc(0);
  * The first this many bytes are compared in JavaScript, because for short strings a native call costs more
  * than the loop.
  */
-const INLINE_COMPARE_BYTES = 32;
+const INLINE_COMPARE_BYTES = 96;
 /** A list larger than this, including its end offsets, is stored as a Buffer. */
 const STRING_BYTES_MAX = 4096;
 const END_BYTES = 2;

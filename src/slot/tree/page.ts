@@ -132,8 +132,14 @@ export function leafFromSlices(width: 1 | 2, slices: readonly ListSlice[]): Leaf
 }
 
 function concatInnerPages(template: InnerPage, pageSlices: readonly PageSlice[]): InnerPage {
-  const children = pageSlices.flatMap(({ page, from, to }) => (page as InnerPage).children.slice(from, to));
-  const counts = pageSlices.flatMap(({ page, from, to }) => (page as InnerPage).counts.slice(from, to));
+  // `flatMap` is much slower than these loops.
+  const children: PageNumber[] = [];
+  const counts: number[] = [];
+  for (const { page, from, to } of pageSlices)
+    for (let at = from; at < Math.min(to, cellCount(page)); at++) {
+      children.push((page as InnerPage).children[at]!);
+      counts.push((page as InnerPage).counts[at]!);
+    }
   if (template.separators === undefined) return { kind: 'inner', children, counts, separators: undefined };
   const slices: ListSlice[] = [];
   pageSlices.forEach(({ page, from, to, separator }, i) => {

@@ -29,6 +29,8 @@ export const READ_AHEAD_BYTES_MAX = 64 * 1024 * 1024;
 const READ_MS_MIN = 10;
 const READ_MS_MAX = 1000;
 const READ_MS_PER_COMPUTE_MS = 16;
+/** An attempt may always read for this share of its time, because a restart would stall the node for longer. */
+const READ_SHARE_MIN = 0.25;
 /** Estimates the compute time of work that has not been timed. */
 const MS_PER_WORK = 0.0005;
 /** Peers do not notice a stall of this length. */
@@ -77,7 +79,7 @@ export class Restarts {
     return this.weight + this.pageAccesses;
   }
 
-  /** No inline read starts once the event loop iteration has taken this long. */
+  /** Inline reads stop once the event loop iteration has taken this long. */
   private get deadlineMs(): number {
     return Math.max(UNANNOUNCED_MS_MAX, Math.min(2 * this.readMsMax, STALL_MS_MAX / 2));
   }
@@ -105,7 +107,8 @@ export class Restarts {
   }
 
   hasTime(loopMs: number): boolean {
-    this.isOutOfTime = this.readMs >= Math.min(this.readMsMax, READ_MS_MAX) || loopMs >= this.deadlineMs;
+    const isOverLimit = this.readMs >= Math.min(this.readMsMax, READ_MS_MAX) || loopMs >= this.deadlineMs;
+    this.isOutOfTime = isOverLimit && this.readMs >= READ_SHARE_MIN * (loopMs - (this.startedAtMs ?? loopMs));
     return !this.isOutOfTime;
   }
 
@@ -117,8 +120,7 @@ export class Restarts {
       loopMs - (this.startedAtMs ?? loopMs) - this.readMs,
       expectedWork * MS_PER_WORK,
     );
-    const canReadInline = this.isOutOfTime && (this.readMs > 0 || this.stallMs < STALL_MS_MAX);
-    if (++this.count > CHEAP_RESTARTS_MAX && this.work > CHEAP_WORK_MAX && !canReadInline)
+    if (++this.count > CHEAP_RESTARTS_MAX && this.work > CHEAP_WORK_MAX && !this.isOutOfTime)
       this.credit += Math.max(0, this.work / WORK_PER_PAGE_AHEAD - needs.length);
     this.readMsMax = Math.max(this.readMsMax, READ_MS_PER_COMPUTE_MS * computeMs);
     this.pageAccesses = 0;

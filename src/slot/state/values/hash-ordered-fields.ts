@@ -25,7 +25,7 @@ const HASH_BYTES = 4;
 export function fieldKey(name: Buffer): Buffer {
   const out = Buffer.allocUnsafe(HASH_BYTES + name.length);
   out.writeUInt32BE(hash32(name), 0);
-  name.copy(out, HASH_BYTES);
+  out.set(name, HASH_BYTES);
   return out;
 }
 

@@ -55,7 +55,9 @@ export interface PageWriter extends PageReader {
   /** Whether a new paged collection records its size. */
   readonly recordsSizes: boolean;
   /** Whether range deletions are measured (`slot/state/values/collection-size.ts`). */
-  readonly measuresTrims?: boolean | undefined;
+  readonly measuresTrims?: boolean;
+  /** Whether deleting a large part of a sorted set rebuilds its member tree. */
+  readonly rebuildsMembers?: boolean;
 }
 
 /** Shorter reads do not use read-ahead. */
@@ -213,6 +215,12 @@ export class PagedOrdered implements EditableOrdered {
 
   deleteRange(from: number, to: number): void {
     this.tree.deleteRange(from, to);
+  }
+
+  /** Replaces all entries with these sorted ones. */
+  replaceAll(entries: Iterable<Pair>): void {
+    this.tree.deleteRange(0, this.count);
+    this.tree.append(entries);
   }
 
   /** Bulk loads an empty tree from interleaved keys and values, which must be sorted by key. */
