@@ -1,9 +1,11 @@
 /** The data and the clients of the memory benchmark. */
+
 import { randomBytes, randomInt } from 'node:crypto';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { encodeRequest, type RespClient } from '../../testkit/resp-client.js';
+import { retry } from '../../testkit/wait.js';
 
 const KEYS = 8;
 const DOCUMENTS = 1000;
@@ -28,7 +30,7 @@ const kind = (clients: number, pauseMs: number, command: () => Command): ClientK
   command,
 });
 const [MESSAGE, UPLOAD] = [randomBytes(64_000), randomBytes(2_000_000)];
-const ALLOCATE = "local t = {} for i = 1, 2000 do t[i] = i .. ARGV[1] end return redis.call('INCR', KEYS[1])";
+const ALLOCATE = "local s = ARGV[1] for i = 1, 9 do s = s .. s end return redis.call('INCR', KEYS[1])";
 const READ = "return redis.call('LRANGE', KEYS[1], 0, 1999)";
 
 export const CLIENT_KINDS: Readonly<Record<string, ClientKind>> = {
@@ -38,7 +40,7 @@ export const CLIENT_KINDS: Readonly<Record<string, ClientKind>> = {
   'large hash': kind(8, 100, () => ['HGETALL', key('hash')]),
   'large string': kind(8, 100, () => ['GET', key('string')]),
   'large write': kind(2, 1000, () => ['SET', key('upload'), UPLOAD]),
-  'script with 20 MB': kind(2, 1000, () => ['EVAL', ALLOCATE, '1', key('count'), text(10_000)]),
+  'script with 20 MB': kind(2, 1000, () => ['EVAL', ALLOCATE, '1', key('count'), text(12_000)]),
   'script with a large reply': kind(4, 500, () => ['EVAL', READ, '1', key('list')]),
   search: kind(16, 500, () => 'FT.SEARCH docs * SORTBY body LIMIT 0 50'.split(' ')),
   cursor: kind(4, 500, () => [
@@ -54,13 +56,14 @@ export const CLIENT_KINDS: Readonly<Record<string, ClientKind>> = {
 
 /** Writes lists of 8 MB, hashes of 2 MB, strings of 4 MB, and 20 MB of indexed documents. */
 export async function loadData(client: RespClient): Promise<void> {
-  await client.query(...'FT.CREATE docs PREFIX 1 doc: SCHEMA n NUMERIC body TEXT NOINDEX'.split(' '));
+  const write = (...args: readonly string[]): Promise<unknown> => retry(() => client.query(...args));
+  await write(...'FT.CREATE docs PREFIX 1 doc: SCHEMA n NUMERIC body TEXT NOINDEX'.split(' '));
   for (let n = 0; n < KEYS; n++) {
-    const writes = [client.query('SET', `string:${n}`, text(4_000_000))];
+    const writes = [write('SET', `string:${n}`, text(4_000_000))];
     for (let part = 0; part < 8; part++) {
-      writes.push(client.query('RPUSH', `list:${n}`, ...text(1_000_000).match(/.{1000}/g)!));
+      writes.push(write('RPUSH', `list:${n}`, ...text(1_000_000).match(/.{1000}/g)!));
       writes.push(
-        client.query(
+        write(
           'HSET',
           `hash:${n}`,
           ...text(250_000)
@@ -74,7 +77,7 @@ export async function loadData(client: RespClient): Promise<void> {
   for (let from = 0; from < DOCUMENTS; from += 100)
     await Promise.all(
       Array.from({ length: 100 }, (_, n) =>
-        client.query('HSET', `doc:${from + n}`, 'n', `${from + n}`, 'body', text(20_000)),
+        write('HSET', `doc:${from + n}`, 'n', `${from + n}`, 'body', text(20_000)),
       ),
     );
 }

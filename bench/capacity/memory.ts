@@ -56,7 +56,7 @@ async function prepare(cluster: TalusCluster): Promise<void> {
   const client = await cluster.connect(1, 60_000);
   await loadData(client);
   await retry(() => client.query('SELECT', 'moved'));
-  for (let n = 0; n < 20; n++) await client.query('SET', `key:${n}`, text(2_000_000));
+  for (let n = 0; n < 20; n++) await retry(() => client.query('SET', `key:${n}`, text(2_000_000)));
   client.close();
 }
 
