@@ -49,9 +49,12 @@ test('an entry of level 7 keeps its estimate, which a later removal corrects', a
 });
 
 test('a sorted set has the same members after a rebuild as after deletions at level 7', async (t) => {
-  const store = await ColdStore.create(expand('zadd K <$ e$>', 3000));
+  const store = await ColdStore.create(expand(`zadd K <$ ${SMALL}$>`, 3000));
   t.after(() => store.close());
-  const check = expand('zscan K 0 count N ; zmscore K <e$> ; zadd K <7 e$> ; zrange K 0 -1 withscores', 3000);
+  const check = expand(
+    `zscan K 0 count N ; zmscore K <${SMALL}$> ; zadd K <7 ${SMALL}$> ; zrange K 0 -1 withscores`,
+    3000,
+  );
   for (const range of ['0 1500', '700 2500', '1 -1']) {
     const repliesAt = async (featureLevel: number): Promise<unknown> => {
       const slot = await store.open({ poolBytes: 4096 });

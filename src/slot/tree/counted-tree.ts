@@ -10,7 +10,15 @@ import { invariant } from '../../util/assert.js';
 import { byteListFromLatin1 } from './byte-list.js';
 import { removeRange } from './mutations.js';
 import { splice } from './splice.js';
-import { PAGE_BYTES_TARGET, type Pages, readAhead, type TreeRoot, type TreeShape } from './tree.js';
+import {
+  PAGE_BYTES_TARGET,
+  type Pages,
+  pathTo,
+  readAhead,
+  selectByRank,
+  type TreeRoot,
+  type TreeShape,
+} from './tree.js';
 
 export abstract class CountedTree {
   protected readonly shape: TreeShape;
@@ -32,8 +40,14 @@ export abstract class CountedTree {
   /** Bulk-loads an empty tree. `texts` holds the entries in order, as `width` Latin-1 strings per entry. */
   build(texts: readonly string[]): void {
     invariant(this.count === 0, 'cannot bulk-load a tree that is not empty');
-    if (texts.length > 0)
-      this.root = splice(this.pages, this.shape, this.root, [], [], byteListFromLatin1(texts));
+    this.extend(texts);
+  }
+
+  /** Like `build`, for entries that follow the existing ones. */
+  extend(texts: readonly string[]): void {
+    if (texts.length === 0) return;
+    const end = pathTo(this.pages, this.root, selectByRank(this.count));
+    this.root = splice(this.pages, this.shape, this.root, end, end, byteListFromLatin1(texts));
   }
 
   /** Prefetches the pages for the ranks in [`from`, `to`), for a command that will read all of them. */

@@ -36,18 +36,18 @@ import type {
   Pair,
   Sorted,
 } from '../../model/value-handles.js';
-import { sortedIndexes, sortKeepingLast, sortMergingDuplicates } from '../../tree/key-sort.js';
+import { sortKeepingLast, sortMergingDuplicates } from '../../tree/key-sort.js';
 import { ExpiringHash } from '../expiry/expiring-hash.js';
 import { hasExpired } from '../keyspace.js';
 import type { EditHandleDeps, ReadHandleDeps } from './handle-deps.js';
 import {
   type ChangedField,
   EditableHashOrderedFields,
-  fieldKey,
   HashOrderedFields,
   toDeletions,
 } from './hash-ordered-fields.js';
 import { isScoreIndexUnbuilt } from './inline-scores.js';
+import { isRebuildFaster, rebuildMembers, SCORE_BYTES } from './member-rebuild.js';
 import { type EditedBody, type OpenBody, openToEdit, openToRead, openWithExpiries } from './open-body.js';
 import { PagedOrdered } from './paged-collections.js';
 
@@ -283,10 +283,13 @@ class SortedHandle implements EditableSorted {
     // Deleting the key removes the entire collection at once, regardless of its size.
     if (from <= 0 && to >= this.scores.count) return void this.deps.delete(this.key);
     change(this.deps, this.key, 'zset', ({ members, scores }) => {
-      const isLarge = to - from >= Math.max(REBUILD_ENTRIES_MIN, scores.count * REBUILD_SHARE_MIN);
-      if (isLarge && this.deps.rebuildsMembers && members instanceof PagedOrdered) {
+      if (
+        isRebuildFaster(to - from, scores.count) &&
+        this.deps.rebuildsMembers &&
+        members instanceof PagedOrdered
+      ) {
         scores.deleteRange(from, to);
-        return members.replaceAll(membersOf(scores));
+        return rebuildMembers(members, scores);
       }
       const removed = [...scores.iterateFrom(from, 'up', to - from)].map(({ key }) =>
         key.subarray(SCORE_BYTES),
@@ -326,31 +329,6 @@ function scoreTreeChanges({ name, before, after }: ChangedField): Change[] {
   if (before !== undefined) moves.push({ key: scoreTreeKey(before, name), value: undefined });
   if (after !== undefined) moves.push({ key: scoreTreeKey(after, name), value: EMPTY });
   return moves;
-}
-
-const SCORE_BYTES = 8;
-
-/**
- * Members are stored in hash order, so deleting this much of a sorted set changes nearly every leaf of the member
- * tree. It is faster to rebuild that tree from the remaining scores, without reading it. All replicas must agree
- * on these limits.
- */
-const REBUILD_SHARE_MIN = 1 / 4;
-const REBUILD_ENTRIES_MIN = 256;
-
-/** Returns the entries of the member tree that matches a score tree, in order. */
-function membersOf(scores: Ordered): Iterable<Pair> {
-  const pairs = scores.iterateFrom(0, 'up', scores.count);
-  const keys: Buffer[] = [];
-  const values = Buffer.allocUnsafe(SCORE_BYTES * scores.count);
-  for (const { key } of pairs) {
-    for (let at = 0; at < SCORE_BYTES; at++) values[SCORE_BYTES * keys.length + at] = key[at]!;
-    keys.push(fieldKey(key.subarray(SCORE_BYTES)));
-  }
-  return (function* () {
-    for (const at of sortedIndexes(keys))
-      yield { key: keys[at]!, value: values.subarray(SCORE_BYTES * at, SCORE_BYTES * (at + 1)) };
-  })();
 }
 
 /**

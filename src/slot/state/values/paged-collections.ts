@@ -217,10 +217,9 @@ export class PagedOrdered implements EditableOrdered {
     this.tree.deleteRange(from, to);
   }
 
-  /** Replaces all entries with these sorted ones. */
-  replaceAll(entries: Iterable<Pair>): void {
-    this.tree.deleteRange(0, this.count);
-    this.tree.append(entries);
+  /** Like `build`, for keys that sort after all existing ones. */
+  extend(texts: readonly string[]): void {
+    this.tree.extend(texts);
   }
 
   /** Bulk loads an empty tree from interleaved keys and values, which must be sorted by key. */
