@@ -1,10 +1,12 @@
 /** Reads the keys of a restored slot as batches of pieces (`bulk-load/pieces.ts`), in bounded memory. */
+
 import { type EncodedPage, encodePiece } from '../../bulk-load/pieces.js';
 import { parseRecordKey, recordRangeEnd, recordRangeStart } from '../../slot/model/key-encoding.js';
 import { generationRange, pageNumberOfKey } from '../../slot/model/page-keys.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord, decodeRecordHead, headRulesOutPages } from '../../slot/state/record-codec.js';
 import type { Engine, EngineRange, EngineRow } from '../../storage/engine/engine.js';
+import { readSteps } from '../../storage/engine/rows.js';
 import type { RestoredSlot } from './restored-table.js';
 
 export interface KeyPiece {
@@ -71,15 +73,5 @@ export async function* readKeyBatches(
 }
 
 async function* readRows(engine: Engine, range: EngineRange): AsyncGenerator<EngineRow, void> {
-  const cursor = engine.iterate(range);
-  try {
-    for (
-      let rows = await cursor.next(ROWS_PER_READ);
-      rows.length > 0;
-      rows = await cursor.next(ROWS_PER_READ)
-    )
-      for (const row of rows) yield row;
-  } finally {
-    await cursor.close();
-  }
+  for await (const rows of readSteps(engine.iterate(range), ROWS_PER_READ)) for (const row of rows) yield row;
 }

@@ -1,9 +1,11 @@
 /** The checks of `talus backup verify`: of a slot that was rebuilt, and of every object in a backup location. */
+
 import { positionOfRow } from '../../slot/engine/range-mapped-engine.js';
 import { stateRange } from '../../slot/model/key-encoding.js';
 import { PAGE_AREA } from '../../slot/model/page-keys.js';
 import { formatInterval, isByName, isWithin } from '../../slot/model/position.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
+import { readSteps } from '../../storage/engine/rows.js';
 import { readManifest, toCatalog } from '../catalog/format-1.js';
 import { type Catalog, type GroupHistory, groupsOf } from '../catalog/history.js';
 import { CorruptObject, type PackReader, snapshotPackNames } from '../catalog/packs.js';
@@ -18,20 +20,15 @@ const ROWS_PER_READ = 256;
 /** Reads all rows back, and checks that the slot owns its keys and has as many as the cluster counted. */
 export async function checkSlot({ engine, stateId, meta, interval }: RestoredSlot): Promise<void> {
   const slot = `the slot with the keys ${formatInterval(interval)}`;
-  const rows = engine.iterate(stateRange(stateId));
   let keys = 0;
-  try {
-    for (let page = await rows.next(ROWS_PER_READ); page.length > 0; page = await rows.next(ROWS_PER_READ))
-      for (const [key, value] of page) {
-        if (key.readUInt16BE(4) >= PAGE_AREA) continue;
-        decodeRecord(value);
-        keys++;
-        if (!isWithin(positionOfRow(key, isByName(interval.from))!, interval))
-          throw new Error(`${slot} has a key of another slot`);
-      }
-  } finally {
-    await rows.close();
-  }
+  for await (const page of readSteps(engine.iterate(stateRange(stateId)), ROWS_PER_READ))
+    for (const [key, value] of page) {
+      if (key.readUInt16BE(4) >= PAGE_AREA) continue;
+      decodeRecord(value);
+      keys++;
+      if (!isWithin(positionOfRow(key, isByName(interval.from))!, interval))
+        throw new Error(`${slot} has a key of another slot`);
+    }
   if (keys !== meta.keys) throw new Error(`${slot} has ${keys} keys instead of ${meta.keys}`);
 }
 

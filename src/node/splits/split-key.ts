@@ -14,7 +14,7 @@ import {
 import { maxPosition, minPosition, SPLIT_KEY_BYTES_MAX } from '../../slot/model/position.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import type { Engine, EngineRange } from '../../storage/engine/engine.js';
-import { readFirstRows } from '../../storage/engine/rows.js';
+import { readFirstRows, readSteps } from '../../storage/engine/rows.js';
 import { toLatin1 } from '../../util/bytes.js';
 
 /**
@@ -69,17 +69,11 @@ async function middleByCount(
 ): Promise<string | undefined> {
   let remaining = keys >>> 1;
   if (remaining === 0 || remaining > SCANNED_KEYS_MAX) return undefined;
-  const cursor = engine.iterate(allRecords);
-  try {
-    for (;;) {
-      const rows = await cursor.next(Math.min(SCAN_BATCH_KEYS, remaining + 1));
-      if (rows.length === 0) return undefined;
-      if (remaining < rows.length) return nameOfRow(rows[remaining]![0]);
-      remaining -= rows.length;
-    }
-  } finally {
-    await cursor.close();
+  for await (const rows of readSteps(engine.iterate(allRecords), SCAN_BATCH_KEYS)) {
+    if (remaining < rows.length) return nameOfRow(rows[remaining]![0]);
+    remaining -= rows.length;
   }
+  return undefined;
 }
 
 /**

@@ -7,7 +7,7 @@ import { CommandError } from '../../commands/core/command-spec.js';
 import { fromKeyName } from '../../slot/model/key-encoding.js';
 import type { IndexReader, Posting } from '../../slot/model/secondary-index.js';
 import type { View } from '../../slot/model/txn.js';
-import { pushAll } from '../../util/lists.js';
+import { partitionPoint, pushAll } from '../../util/lists.js';
 import type { IndexDefinition } from '../index/definition.js';
 import { type Document, openIndexedDocument } from '../index/document.js';
 import { mapWithOneFault } from '../index/indexer.js';
@@ -140,12 +140,6 @@ export class MemoryPostings implements PostingSource {
   }
 
   private lowerBound(row: string): number {
-    let [low, high] = [0, this.postings.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.postings[middle]![0] < row) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(this.postings.length, (at) => this.postings[at]![0] < row);
   }
 }

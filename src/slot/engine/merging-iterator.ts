@@ -8,8 +8,8 @@
  * replica's own id. This iterator reads the stored ranges, and converts each key to its *logical key*: the
  * same key with the replica's own state id.
  *
- * `MergingIterator` concatenates its sources, which the caller passes in iteration order. `SourceIterator`
- * does a k-way merge of the ranges within one source, and `Cursor` buffers and filters one range.
+ * `MergingIterator` concatenates its sources, which the caller passes in iteration order.
+ * It merges the ranges within one source, each of which a `Cursor` buffers and filters.
  */
 import type { Engine, EngineIterator, EngineRange, EngineRow } from '../../storage/engine/engine.js';
 
@@ -27,122 +27,76 @@ export interface Source {
   readonly filters?: readonly ((key: Buffer) => boolean)[];
 }
 
-type Row = EngineRow;
-
-/** Number of rows to read from a range at a time when merging. */
-const ROWS_PER_READ = 100;
-
 export class MergingIterator implements EngineIterator {
   /**
    * All iterators are created up front, because `engine` may be a point-in-time view. Such a view saves the
    * old values of overwritten rows only in the ranges that it knows about.
    */
-  private readonly sources: readonly SourceIterator[];
+  private readonly sources: readonly (readonly Cursor[])[];
   /** Index of the source that is being read. */
   private at = 0;
+  private readonly direction: number;
 
   constructor(
     engine: Pick<Engine, 'iterate'>,
     sources: readonly Source[],
-    private readonly toLogicalKey: (key: Buffer) => Buffer,
+    toLogicalKey: (key: Buffer) => Buffer,
   ) {
-    this.sources = sources.map((source) => new SourceIterator(engine, source));
+    this.direction = sources[0]?.ranges[0]?.isBackwards ? -1 : 1;
+    this.sources = sources.map(({ ranges, filters }) =>
+      ranges.map((range, i) => new Cursor(engine.iterate(range), filters?.[i], toLogicalKey)),
+    );
   }
 
-  async next(count: number): Promise<readonly Row[]> {
+  async next(count: number): Promise<readonly EngineRow[]> {
     for (; this.at < this.sources.length; this.at++) {
-      const rows = await this.sources[this.at]!.next(count);
-      if (rows.length > 0) return rows.map(([key, ...rest]) => [this.toLogicalKey(key), ...rest]);
+      const cursors: Cursor[] = [];
+      for (const cursor of this.sources[this.at]!) if (await cursor.fill(count)) cursors.push(cursor);
+      if (cursors.length > 0) return this.merge(cursors, count);
     }
     return [];
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.sources.map((source) => source.close()));
-  }
-}
-
-class SourceIterator {
-  private readonly cursors: readonly Cursor[];
-
-  private readonly isBackwards: boolean;
-
-  constructor(engine: Pick<Engine, 'iterate'>, { ranges, filters }: Source) {
-    this.cursors = ranges.map((range, i) => new Cursor(engine.iterate(range), filters?.[i]));
-    this.isBackwards = ranges[0]?.isBackwards === true;
+    await Promise.all(this.sources.flat().map(({ iterator }) => iterator.close()));
   }
 
-  /**
-   * Returns the next rows. The result is empty only at the end. A single range needs no merge. Otherwise each
-   * step takes the smallest of the cursors' first rows, or the largest when iterating backward.
-   */
-  async next(count: number): Promise<readonly Row[]> {
-    const [first] = this.cursors;
-    if (this.cursors.length === 1) return first!.take(count);
-    const rows: Row[] = [];
-    while (rows.length < count) {
-      // Return the rows found so far rather than wait for the engine.
-      if (rows.length > 0 && this.cursors.some(({ needsFill }) => needsFill)) break;
-      for (const cursor of this.cursors) await cursor.fill();
-      const heads = this.cursors.filter(({ head }) => head !== undefined).sort(compareHeads);
-      const next = this.isBackwards ? heads.at(-1) : heads[0];
-      if (next === undefined) break;
-      rows.push(next.shift());
+  /** Stops as soon as a cursor runs out of rows, rather than wait for the engine. */
+  private merge(cursors: readonly Cursor[], count: number): readonly EngineRow[] {
+    const merged: EngineRow[] = [];
+    for (;;) {
+      const { rows } = cursors.reduce((a, b) => (this.direction * a.nextKey.compare(b.nextKey) < 0 ? a : b));
+      if (merged.push(rows.pop()!) >= count || rows.length === 0) return merged;
     }
-    return rows;
-  }
-
-  async close(): Promise<void> {
-    await Promise.all(this.cursors.map((cursor) => cursor.close()));
   }
 }
+
+/** A filter may drop most rows, so at least this many are read at a time. */
+const FILTERED_ROWS_MIN = 100;
 
 class Cursor {
-  private rows: readonly Row[] = [];
-  private at = 0;
+  /** The buffered rows, with the next one last. */
+  readonly rows: EngineRow[] = [];
   private isExhausted = false;
 
   constructor(
-    private readonly cursor: EngineIterator,
+    readonly iterator: EngineIterator,
     private readonly filter: ((key: Buffer) => boolean) | undefined,
+    private readonly toLogicalKey: (key: Buffer) => Buffer,
   ) {}
 
-  /** True if no row is buffered and there may be more to read. */
-  get needsFill(): boolean {
-    return this.head === undefined && !this.isExhausted;
+  get nextKey(): Buffer {
+    return this.rows.at(-1)![0];
   }
 
-  get head(): Row | undefined {
-    return this.rows[this.at];
-  }
-
-  shift(): Row {
-    return this.rows[this.at++]!;
-  }
-
-  /** Reads until a row is buffered or the range is exhausted. */
-  async fill(count = ROWS_PER_READ): Promise<void> {
-    while (this.needsFill) {
-      const rows = await this.cursor.next(count);
-      this.isExhausted = rows.length === 0;
-      this.rows = this.filter === undefined ? rows : rows.filter(([key]) => this.filter!(key));
-      this.at = 0;
+  /** Reads until a row is buffered. Returns false at the end of the range. */
+  async fill(count: number): Promise<boolean> {
+    while (this.rows.length === 0 && !this.isExhausted) {
+      const step = await this.iterator.next(this.filter ? Math.max(count, FILTERED_ROWS_MIN) : count);
+      this.isExhausted = step.length === 0;
+      for (const [key, ...rest] of step.toReversed())
+        if (this.filter?.(key) !== false) this.rows.push([this.toLogicalKey(key), ...rest]);
     }
+    return !this.isExhausted;
   }
-
-  async take(count: number): Promise<readonly Row[]> {
-    await this.fill(count);
-    const { rows } = this;
-    this.rows = [];
-    this.at = 0;
-    return rows;
-  }
-
-  close(): Promise<void> {
-    return this.cursor.close();
-  }
-}
-
-function compareHeads(a: Cursor, b: Cursor): number {
-  return Buffer.compare(a.head![0].subarray(4), b.head![0].subarray(4));
 }

@@ -13,9 +13,11 @@
  * renamed key's pages stay at its old position. Such pages must be copied before the split, which assigns
  * pages to slots by position.
  */
+
 import { type Job, JobCanceled } from '../../runtime/jobs/job.js';
 import type { EngineIterator } from '../../storage/engine/engine.js';
 import { type UndoSpace, type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
+import { readSteps } from '../../storage/engine/rows.js';
 import { parseRecordKey, recordRangeEnd, recordRangeStart, toKeyName } from '../model/key-encoding.js';
 import { isBefore, isByName, type Position } from '../model/position.js';
 import { type CachedRecord, type CompactRecord, generationOf, hashSlotOf } from './pool/cached-record.js';
@@ -60,22 +62,19 @@ export class SplitKeyCounter {
 
   /** Scans all records, and ends the job. Returns false if the scan was stopped before the end. */
   async run(job: Job): Promise<boolean> {
-    const cursor = this.rows!;
     try {
-      while (!this.isCanceled) {
-        const rows = await cursor.next(ROWS_PER_READ);
-        if (rows.length === 0) return !this.isCanceled;
+      for await (const rows of readSteps(this.rows!, ROWS_PER_READ)) {
+        if (this.isCanceled) break;
         for (const [row, value] of rows) this.countRow(row, value);
         job.done += rows.length;
         await job.yield();
       }
-      return false;
+      return !this.isCanceled;
     } catch (error) {
       if (error instanceof ViewExpired || error instanceof JobCanceled) return false;
       throw error;
     } finally {
       job.end();
-      await cursor.close();
     }
   }
 

@@ -23,7 +23,9 @@
  * forward*. It holds old data at a new location, so it must not truncate the entries that were written before
  * it, as an ordinary append of the same indexes would.
  */
+
 import { invariant } from '../../util/assert.js';
+import { partitionPoint } from '../../util/lists.js';
 import type { BinlogRecord, ReplicaId } from './binlog.js';
 import type { TermRun } from './entry-codec.js';
 import type { MetadataRecord, StoredRecord } from './record.js';
@@ -502,14 +504,7 @@ export class ReplicaLog {
 
   /** Returns the position of the first region that ends at or after `index`. */
   private findRegionIndex(index: number): number {
-    let low = 0;
-    let high = this.sortedRegions.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.sortedRegions[middle]!.last < index) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(this.sortedRegions.length, (at) => this.sortedRegions[at]!.last < index);
   }
 }
 

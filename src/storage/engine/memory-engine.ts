@@ -12,7 +12,9 @@
  * Iterators give the same weak guarantees as the real engine's: steps are randomly short, and each step sees
  * the writes made since the previous one.
  */
+
 import { type Random, seededRandom } from '../../runtime/random.js';
+import { partitionPoint } from '../../util/lists.js';
 import {
   type Engine,
   type EngineBatch,
@@ -228,14 +230,7 @@ export class OrderedTable {
 
   /** Returns the number of keys that sort before `key`. */
   private lowerBound(key: TextKey): number {
-    let low = 0;
-    let high = this.keys.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.keys[middle]! < key) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(this.keys.length, (at) => this.keys[at]! < key);
   }
 }
 

@@ -24,7 +24,7 @@ import type {
   WriteOptions,
 } from './engine.js';
 import { EngineReopened } from './reopening-engine.js';
-import { keyAfter } from './rows.js';
+import { keyAfter, overlay } from './rows.js';
 
 /** The key range in which a view stores its undo rows. */
 export interface UndoSpace {
@@ -193,15 +193,11 @@ export class ReadView {
     const undo = await this.readUndoRows({ from: range.from, to: live.end }, count);
     const { length } = this.undo.prefix;
     const end = undo.end.subarray(length);
-    const originals = new Map<string, Row>();
-    for (const row of live.rows)
-      if (Buffer.compare(row[0], end) < 0) originals.set(row[0].toString('latin1'), row);
-    for (const [undoKey, value] of undo.rows) {
-      const key = undoKey.subarray(length);
-      if (value[0] === ABSENT[0]) originals.delete(key.toString('latin1'));
-      else originals.set(key.toString('latin1'), [key, value.subarray(PRESENT.length)]);
-    }
-    const rows = [...originals.values()].sort(([a], [b]) => Buffer.compare(a, b));
+    const originals = undo.rows.map(
+      ([key, value]) =>
+        [key.subarray(length), value[0] === ABSENT[0] ? undefined : value.subarray(1)] as const,
+    );
+    const rows = overlay(live.rows, originals).filter(([key]) => key.compare(end) < 0);
     return rows.length > count ? { rows: rows.slice(0, count), end: rows[count]![0] } : { rows, end };
   }
 

@@ -9,6 +9,7 @@ import {
   type Engine,
   type EngineIterator,
   type EngineRange,
+  type EngineRow,
   type InlineRead,
   NOT_READY,
   type ReadOptions,
@@ -53,6 +54,18 @@ export async function readNextRows<Row>(
     for (const [key, value, valueBytes] of step) rows.push(mapRow(key, value, valueBytes));
   }
   return rows;
+}
+
+/** Yields the steps of an iterator, and closes it. */
+export async function* readSteps(
+  cursor: EngineIterator,
+  count: number,
+): AsyncGenerator<readonly EngineRow[]> {
+  try {
+    for (let rows = await cursor.next(count); rows.length > 0; rows = await cursor.next(count)) yield rows;
+  } finally {
+    await cursor.close();
+  }
 }
 
 /** Returns the first `count` rows of a range, or all of them if there are fewer. */

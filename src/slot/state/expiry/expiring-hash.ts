@@ -8,7 +8,9 @@
  * The hash consists of three sorted trees: `members` (field to value), `expiries` (field to expiry time) and
  * `byExpiry` (expiry time, then field). The expired fields are the first entries of `byExpiry`.
  */
+
 import { toLatin1 } from '../../../util/bytes.js';
+import { partitionPoint } from '../../../util/lists.js';
 import type { Change, EditableFields, FieldExpiry, FieldPage, Pair } from '../../model/value-handles.js';
 import { sortKeepingLast } from '../../tree/key-sort.js';
 import { type ChangedField, EditableHashOrderedFields, fieldKey } from '../values/hash-ordered-fields.js';
@@ -153,14 +155,5 @@ function byExpiryKey(atMs: number, name: Buffer): Buffer {
  * must be sorted.
  */
 function skipExpiredRanks(expiredRanks: readonly number[]): (rank: number) => number {
-  return (rank) => {
-    let low = 0;
-    let high = expiredRanks.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (expiredRanks[middle]! - middle <= rank) low = middle + 1;
-      else high = middle;
-    }
-    return rank + low;
-  };
+  return (rank) => rank + partitionPoint(expiredRanks.length, (at) => expiredRanks[at]! - at <= rank);
 }
