@@ -50,13 +50,14 @@ export class SortedSet<Item extends object> {
     const previous = this.match(leaf, at, rank, item);
     if (previous === undefined) insert(leaf, at, rank, item);
     else leaf.items[at] = item;
-    if (leaf.items.length > LEAF_ITEMS_MAX)
+    const isSplit = leaf.items.length > LEAF_ITEMS_MAX;
+    if (isSplit)
       this.insertLeaf(
         leafAt + 1,
         leaf.items.splice(LEAF_ITEMS_MAX / 2),
         leaf.ranks.splice(LEAF_ITEMS_MAX / 2),
       );
-    this.updateRoot(leafAt);
+    if (isSplit || at === leaf.items.length - 1) this.updateRoot(leafAt);
     if (previous === undefined) this.size++;
     return previous;
   }

@@ -2,11 +2,13 @@
  * A layer of the write buffer: the rows that changed between two freezes, in one sorted table per kind of row. A
  * frozen layer is immutable, and its writes depend on nothing else, so it can be encoded at any time or place.
  */
+
 import type { EngineWrite } from '../../../storage/engine/engine.js';
 import { SortedSet } from '../../../util/sorted-set.js';
-import { EXPIRIES, INTERNAL, PAGES, POSTINGS, RECLAIMS, RECORDS, type RowKind } from './row-kinds.js';
+import { ExpiryTable } from './expiry-table.js';
+import { INTERNAL, PAGES, POSTINGS, RECLAIMS, RECORDS, type RowKind, type RowTable } from './row-kinds.js';
 
-export class Memtable<Row extends object> extends SortedSet<Row> {
+class Memtable<Row extends object> extends SortedSet<Row> {
   bytes = 0;
 
   constructor(readonly kind: RowKind<Row>) {
@@ -27,14 +29,21 @@ export class Memtable<Row extends object> extends SortedSet<Row> {
 }
 
 export class Layer {
+  readonly records = new Memtable(RECORDS);
+  readonly pages = new Memtable(PAGES);
+  readonly expiries = new ExpiryTable();
+  readonly postings = new Memtable(POSTINGS);
+  readonly reclaims = new Memtable(RECLAIMS);
+  readonly internal = new Memtable(INTERNAL);
   /** In the order of their engine keys. */
-  readonly tables: Memtable<object>[] = [];
-  readonly records = this.addTable(RECORDS);
-  readonly pages = this.addTable(PAGES);
-  readonly expiries = this.addTable(EXPIRIES);
-  readonly postings = this.addTable(POSTINGS);
-  readonly reclaims = this.addTable(RECLAIMS);
-  readonly internal = this.addTable(INTERNAL);
+  readonly tables: readonly RowTable<object>[] = [
+    this.records,
+    this.pages,
+    this.expiries,
+    this.postings,
+    this.reclaims,
+    this.internal,
+  ];
 
   constructor(
     readonly stateId: number,
@@ -52,14 +61,8 @@ export class Layer {
     return this.abandonedStateIds.length === 0 && this.tables.every(({ size }) => size === 0);
   }
 
-  tableOf<Row extends object>(kind: RowKind<Row>): Memtable<Row> {
-    return this.tables.find((table) => table.kind === kind) as Memtable<Row>;
-  }
-
-  private addTable<Row extends object>(kind: RowKind<Row>): Memtable<Row> {
-    const table = new Memtable(kind);
-    this.tables.push(table);
-    return table;
+  tableOf<Row extends object>(kind: RowKind<Row>): RowTable<Row> {
+    return this.tables.find((table) => table.kind === kind) as RowTable<Row>;
   }
 }
 

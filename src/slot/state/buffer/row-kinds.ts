@@ -23,6 +23,16 @@ export interface RowKind<Row> extends Order<Row> {
   bytes(row: Row): number;
 }
 
+/** The changes to the rows of one kind. See `SortedSet` for the methods. A copy serves only for `seek`. */
+export interface RowTable<Row> extends Iterable<Row> {
+  readonly kind: RowKind<Row>;
+  readonly size: number;
+  readonly bytes: number;
+  put(row: Row): unknown;
+  seek(isBefore: (row: Row) => boolean, isBackwards?: boolean): Iterable<Row>;
+  copyFrom(other: Iterable<Row>): void;
+}
+
 /** An undefined value is a deletion. */
 export interface NamedRow<Value> {
   readonly name: string;

@@ -9,7 +9,6 @@
  */
 import { invariant } from '../../../util/assert.js';
 import { Layer } from './layer.js';
-import type { ExpiryRow } from './row-kinds.js';
 
 /** The buffer, or a snapshot of it, as the merged cursor sees it. */
 export interface BufferView {
@@ -75,17 +74,8 @@ export class WriteBuffer implements BufferView {
   /** Moves a key in the expiry index. */
   moveExpiry(name: string, fromMs: number | undefined, toMs: number | undefined): void {
     if (fromMs === toMs) return;
-    if (fromMs !== undefined) this.toggleExpiry({ expireAtMs: fromMs, name, isDeleted: true });
-    if (toMs !== undefined) this.toggleExpiry({ expireAtMs: toMs, name, isDeleted: false });
-  }
-
-  /** An insertion and a deletion cancel out, so a key has at most two rows however often its expiry is renewed. */
-  private toggleExpiry(row: ExpiryRow): void {
-    const previous = this.active.expiries.put(row);
-    if (previous === undefined) return;
-    if (previous.isDeleted === row.isDeleted)
-      invariant(false, 'expiry row was changed twice in the same way', { ...row });
-    this.active.expiries.delete(row);
+    if (fromMs !== undefined) this.active.expiries.put({ expireAtMs: fromMs, name, isDeleted: true });
+    if (toMs !== undefined) this.active.expiries.put({ expireAtMs: toMs, name, isDeleted: false });
   }
 
   freeze(): Layer {
