@@ -8,6 +8,7 @@ import { runBackground } from './capacity/background.js';
 import { runBackup } from './capacity/backup.js';
 import { runCapacity } from './capacity/capacity.js';
 import { runEviction } from './capacity/eviction.js';
+import { runHitRate } from './capacity/hit-rate.js';
 import { runMemory } from './capacity/memory.js';
 import { runRebalance } from './capacity/rebalance.js';
 import { runReclaim } from './capacity/reclaim.js';
@@ -70,6 +71,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   scale: [runScale, 'throughput, memory and restart time of one node at 3 GB and at 30 GB'],
   reclaim: [runReclaim, 'disk space after deletes, expiry, a flush and overwrites'],
   eviction: [runEviction, 'size and hit rate of a table with a size limit, compared with Redis'],
+  'hit-rate': [runHitRate, 'hit rate for four key layouts and across a failover, compared with Redis'],
   search: [runSearch, 'selective queries compared with reads, and the cost of indexing'],
   rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
   backup: [runBackup, 'back up 10 GB under writes, through a split, a kill and an outage of the store'],

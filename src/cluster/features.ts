@@ -94,6 +94,8 @@ export const TABLE_LIMITS_LEVEL = 7;
 export const MEASURED_USAGE_LEVEL = 8;
 /** Nodes below this level cannot read the flags of a command, and leave disk space checks to a transaction's slots. */
 export const CALL_FLAGS_LEVEL = 8;
+/** Nodes below this level cannot read the messages that tell them which keys were used. */
+export const ACCESS_HISTORY_LEVEL = 8;
 /** Nodes below this level let every client use a table that has no password of its own. */
 export const SHARED_PASSWORD_LEVEL = 8;
 /** Lasting risks that older versions did not report would stop a rolling upgrade, which waits until there are none. */

@@ -11,7 +11,7 @@ export const PEER_MESSAGES = {
   control: { 0: 'heartbeat', 1: 'raft', 80: 'clock', 85: 'shortUsage', 87: 'usage' },
   sync: { 1: 'raft' },
   ack: { 1: 'raft' },
-  request: { 1: 'request', 80: 'pubsub', 86: 'consistency' },
+  request: { 1: 'request', 80: 'pubsub', 86: 'consistency', 88: 'accesses' },
   reply: { 1: 'reply', 80: 'pubsub', 86: 'consistency' },
   snapshot: { 1: 'snapshot' },
   snapshotAck: { 1: 'snapshotAck' },

@@ -27,6 +27,7 @@ import type { NodeSettings } from './config/settings.js';
 import { ConsistencyChecker } from './consistency/checker.js';
 import { DiskMonitor, sampleSpaceDuringStart } from './disk/disk-monitor.js';
 import { type OpenedStorage, openStorage } from './disk/open-storage.js';
+import { AccessHistories } from './limits/access-histories.js';
 import { SizeLimits } from './limits/size-limits.js';
 import type { NodeSlot } from './node-slot.js';
 import { ClusterClock } from './peers/cluster-clock.js';
@@ -80,6 +81,7 @@ export class Node implements SessionDeps {
   readonly databases: DatabaseCreator;
   readonly pubsub: PubSub;
   readonly sentinel: MasterLocator;
+  readonly accessHistories: AccessHistories;
   readonly sizeLimits: SizeLimits;
   readonly checker: ConsistencyChecker;
   readonly clusterClock: ClusterClock;
@@ -137,6 +139,7 @@ export class Node implements SessionDeps {
     this.distTxns = new DistTxnManager({ ...shared, stateMachine });
     this.forwarder = new Forwarder(env, peers, replicas, this, settings.router, tracer);
     this.pubsub = new PubSub(env, peers, this, view.settings);
+    this.accessHistories = new AccessHistories({ ...shared, transport: peers });
     this.sizeLimits = new SizeLimits(env, this, peers);
     this.indexMaintenance = new IndexMaintenance(env);
     this.checker = new ConsistencyChecker({ ...shared, transport: peers });
@@ -178,6 +181,7 @@ export class Node implements SessionDeps {
       // The connections outlive the replicas, which answer their pending requests as they close.
       this.peers,
       this.forwarder,
+      this.accessHistories,
       this.store,
       this.peers.liveness,
       // This connects to the peers and to PM, so all replicas must have been recovered.
@@ -204,6 +208,7 @@ export class Node implements SessionDeps {
       raft: (_, message) => this.replicas.receiveAll(this.peers.raftCodec.decodeFrames(message)),
       heartbeat: (from, message) => this.heartbeats.onMessage(from, message, this.peers.liveness),
       clock: (from, message) => this.clusterClock.onMessage(from, message),
+      accesses: (from, message) => this.accessHistories.onMessage(from, message),
       usage: (_, message) => this.sizeLimits.onMessage(message),
       shortUsage: (_, message) => this.sizeLimits.onMessage(message),
       request: (from, message) => this.forwarder.onRequest(from, message),

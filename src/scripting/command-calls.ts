@@ -24,6 +24,7 @@ import {
 } from '../commands/core/command-table.js';
 import { SYNTAX_ERROR } from '../commands/core/errors.js';
 import { requiredLevel } from '../commands/core/feature-levels.js';
+import { recordUses } from '../commands/core/key-uses.js';
 import { recordKeyspaceEvents } from '../commands/keys/keyspace-events.js';
 import type { ScriptEngine, ScriptEnvironment } from '../commands/scripts/script-engine.js';
 import { error, type Reply } from '../resp/reply.js';
@@ -109,6 +110,7 @@ export class CommandCalls implements CommandExecutor {
     if ('level' in spec && this.isTooNew(requiredLevel(spec, originalArgv))) return error(SYNTAX_ERROR);
     const onReply = scriptCalls.observer?.onCall(spec, originalArgv);
     const reply = this.dispatch(request);
+    if (this.missingPages.length === 0) recordUses(this.environment.view, request, this.context);
     onReply?.(reply);
     return reply;
   }
@@ -135,7 +137,9 @@ export class CommandCalls implements CommandExecutor {
     const argv = rewriteArgsForScript(spec.name, originalArgv, environment.view);
     if (isRead(spec))
       return this.runCommand(request.keys, () =>
-        spec.read(environment.view, argv, environment.context, engine),
+        spec.readDeterministic !== undefined && environment.kind === 'write'
+          ? spec.readDeterministic(environment.view, argv)
+          : spec.read(environment.view, argv, environment.context, engine),
       );
     if (!isWrite(spec)) return deterministicReply(spec.name, argv, this.context) ?? NOT_ALLOWED;
     if (environment.kind === 'read') return READ_ONLY;

@@ -155,6 +155,7 @@ export class FakeSession implements Session {
   libName = '';
   libVersion = '';
   allowFollowerRead = false;
+  noTouch = false;
   protocol: 2 | 3 = 2;
   port: 'plain' | 'cluster' = 'plain';
   authenticated = true;

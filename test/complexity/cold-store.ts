@@ -153,6 +153,7 @@ export class ColdSlot {
       },
     });
     const executor = new CommandExecutor(tables, undefined, {
+      accessHistories: { of: () => undefined },
       env,
       stateMachine: this.machine,
       coordinator: 1,

@@ -16,7 +16,8 @@ const EXCLUDED_COMMANDS = {
   'use no keys, and are tested under faults in test/sim/pubsub.test.ts':
     'psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe',
   'belong to the replication protocol of Redis': 'psync replconf sync',
-  'always return the same reply': 'swapdb object|freq object|idletime',
+  'always return the same reply': 'swapdb',
+  'depend on the access history, which is not replicated': 'object|freq object|idletime',
 };
 
 /** The feature levels (without `_LEVEL`) and the admin calls that each part of the test exercises. */

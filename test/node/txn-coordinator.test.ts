@@ -39,6 +39,7 @@ test('a read-only transaction is rejected if a new coordinator leader may have r
   const outcomeOf = (coordinatorOutcome: RouteOutcome): Promise<unknown> =>
     new TxnCoordinator({
       ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
+      accessHistories: { of: () => undefined },
       distTxn,
       locks: declaredLocks(distTxn, stateMachine, () => TABLE, true),
       deadlineMs: 1000,
@@ -66,6 +67,7 @@ test('an optimistic read of two slots reads the coordinator, then the other slot
   });
   const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   const result = await new OptimisticRead({
+    accessHistories: { of: () => undefined },
     ...{
       env,
       stateMachine,
@@ -104,6 +106,7 @@ test('a key whose slot differs from the declared locks is locked and written in 
   const changed: [groupId: number, keys: number][] = [];
   const outcome = await new TxnCoordinator({
     ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
+    accessHistories: { of: () => undefined },
     distTxn,
     locks: declaredLocks(distTxn, stateMachine, () => merged, true),
     deadlineMs: 1000,

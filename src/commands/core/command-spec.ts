@@ -173,6 +173,8 @@ export interface CommandBase {
   readonly setsReplyMode?: boolean;
   /** If true, the command does not consume the flag that CLIENT CACHING sets for the next request. */
   readonly keepsCachingFlag?: boolean;
+  /** By default, a command counts as a use of its keys unless the client has sent CLIENT NO-TOUCH. */
+  readonly touches?: 'never' | 'always';
   /** Returns whether the call may use more space than it frees. Overrides the `denyoom` flag. */
   mayNeedSpace?(args: Args): boolean;
   /** For a blocking command, describes what it waits for. */
@@ -209,6 +211,8 @@ export interface ReadCommand extends SlotCommand {
    * Replaces `read` outside transactions and scripts, where the command does not have to finish in one step.
    */
   readStandalone?(view: View, args: Args, ctx: ReadContext): Reply;
+  /** Replaces `read` in scripts that may write, if its reply can differ between replicas. */
+  readDeterministic?(view: View, args: Args): Reply;
 }
 
 export interface WriteCommand extends SlotCommand {

@@ -47,6 +47,7 @@ import {
 } from './command-table.js';
 import { FOREIGN_KEYS, INTERNAL_ERROR, quoteArg } from './errors.js';
 import { applyInternalCommand, readInternalCommand } from './internal-commands.js';
+import { recordUses } from './key-uses.js';
 
 export interface Outcome {
   readonly reply: Reply;
@@ -164,11 +165,13 @@ function read(view: View, argv: Args, ctx: ReadContext, scripts: ScriptEngine): 
   const rejected = validateRequest(request);
   if (rejected !== undefined) return rejected;
   try {
-    if (isRead(spec) && spec.readStandalone !== undefined && ctx.isStandalone)
-      return spec.readStandalone(view, argv, ctx);
-    return isRead(spec)
-      ? spec.read(view, argv, ctx, scripts)
-      : probeBlockingCommand(view, argv, keys, spec.blocking!);
+    if (!isRead(spec)) return probeBlockingCommand(view, argv, keys, spec.blocking!);
+    const reply =
+      spec.readStandalone !== undefined && ctx.isStandalone
+        ? spec.readStandalone(view, argv, ctx)
+        : spec.read(view, argv, ctx, scripts);
+    recordUses(view, request, ctx);
+    return reply;
   } catch (caught) {
     return toErrorReply(caught);
   }
@@ -203,6 +206,7 @@ function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): 
       spec.group === 'scripting' ? undefined : recordKeyspaceEvents(spec, txn, argv, ctx.nowMs);
     const reply = isWrite(spec) ? spec.write(txn, argv, ctx, scripts) : spec.read(txn, argv, ctx, scripts);
     publishEvents?.(reply);
+    recordUses(txn, request, ctx);
     return { reply, failed: false };
   } catch (caught) {
     return { reply: toErrorReply(caught), failed: true };

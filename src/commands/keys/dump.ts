@@ -1,8 +1,6 @@
 /**
  * DUMP and RESTORE. Values use Redis' RDB serialization (src/rdb), so they can be moved between Talus and
  * Redis in both directions.
- *
- * Keys have no stored access time or frequency, so the IDLETIME and FREQ options are validated and then ignored.
  */
 import { NEW_DUMP_FORMATS_LEVEL } from '../../cluster/features.js';
 import { type DumpPayload, decodeDumpPayload, encodeDumpPayload } from '../../rdb/dump-payload.js';
@@ -13,7 +11,7 @@ import { FIELD_EXPIRY_MS_MAX, type Field, type Value, type ValuePart } from '../
 import { writeValue } from '../../rdb/write-value.js';
 import { bulk, NULL, OK } from '../../resp/reply.js';
 import { decodeSortableScore, encodeSortableScore } from '../../slot/model/key-encoding.js';
-import type { EditableFields, Fields, KeyRecord, Pair, Txn, View } from '../../slot/model/txn.js';
+import type { EditableFields, Fields, KeyAccess, KeyRecord, Pair, Txn, View } from '../../slot/model/txn.js';
 import { hasExpired, putUnlessExpired, withExpiry } from '../../slot/state/keyspace.js';
 import { MODULE_TYPES, type ModuleKind } from '../../util/data-types.js';
 import { mapIterable } from '../collections/collection.js';
@@ -110,31 +108,32 @@ type ModulePart = Extract<ValuePart, { kind: 'module' }>;
 interface RestoreOptions {
   readonly replace: boolean;
   readonly absolute: boolean;
+  readonly access: Partial<KeyAccess>;
 }
 
 function parseRestoreOptions(args: Args): RestoreOptions {
   let replace = false;
   let absolute = false;
-  let evictionOption: 'idletime' | 'freq' | undefined;
+  let access: Partial<KeyAccess> = {};
   for (let at = 4; at < args.length; at++) {
     const arg = args[at]!;
     const next = args[at + 1];
     if (isKeyword(arg, 'replace')) replace = true;
     else if (isKeyword(arg, 'absttl')) absolute = true;
-    else if (isKeyword(arg, 'idletime') && next !== undefined && evictionOption !== 'freq') {
-      evictionOption = 'idletime';
+    else if (isKeyword(arg, 'idletime') && next !== undefined && access.frequency === undefined) {
+      access = { idleMs: 1000 * Number(integerArgument(next)) };
       if (integerArgument(next) < 0) throw new CommandError('ERR Invalid IDLETIME value, must be >= 0');
       at++;
-    } else if (isKeyword(arg, 'freq') && next !== undefined && evictionOption !== 'idletime') {
-      evictionOption = 'freq';
-      const frequency = integerArgument(next);
+    } else if (isKeyword(arg, 'freq') && next !== undefined && access.idleMs === undefined) {
+      const frequency = Number(integerArgument(next));
+      access = { frequency };
       if (frequency < 0 || frequency > 255) {
         throw new CommandError('ERR Invalid FREQ value, must be >= 0 and <= 255');
       }
       at++;
     } else throw syntaxError();
   }
-  return { replace, absolute };
+  return { replace, absolute, access };
 }
 
 const restore = {
@@ -151,7 +150,7 @@ const restore = {
   weight: (args: Args) => estimateElementCount(args[3]!),
   write(txn, args, { nowMs, featureLevel }) {
     const key = args[1]!;
-    const { replace, absolute } = parseRestoreOptions(args);
+    const { replace, absolute, access } = parseRestoreOptions(args);
     if (!replace && txn.get(key) !== undefined) {
       throw new CommandError('BUSYKEY Target key name already exists.');
     }
@@ -164,6 +163,7 @@ const restore = {
     storeValue(txn, key, parts, nowMs, featureLevel);
     const record = expireAtMs === undefined ? undefined : txn.get(key);
     if (record !== undefined) putUnlessExpired(txn, key, withExpiry(record, expireAtMs), nowMs);
+    txn.restoreAccess?.(key, access);
     return OK;
   },
 } as const satisfies WriteCommand;

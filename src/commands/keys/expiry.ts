@@ -105,6 +105,7 @@ function ttlCommand(name: string, since: string, summary: string, format: Expiry
     group: 'generic',
     complexity: 'O(1)',
     arity: 2,
+    touches: 'never',
     ...flagsAndCategories('keyspace', ['readonly', 'fast']),
     keys: READ_KEY,
     read(view, args, ctx) {

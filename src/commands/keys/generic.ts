@@ -59,6 +59,7 @@ const exists = {
   ...flagsAndCategories('keyspace', ['readonly', 'fast']),
   keys: keySpecs(keysFrom(1, 'RO')),
   policy: SUM,
+  touches: 'never',
   read: countKeys,
 } as const satisfies ReadCommand;
 
@@ -68,6 +69,7 @@ const touch = {
   summary: 'Returns the number of existing keys out of those specified.',
   since: '3.2.1',
   level: 1,
+  touches: 'always',
 } as const satisfies ReadCommand;
 
 /** Counts the keys that exist. A key that is given twice counts twice, as in Redis. */
@@ -91,6 +93,7 @@ const type = {
   group: 'generic',
   complexity: 'O(1)',
   arity: 2,
+  touches: 'never',
   ...flagsAndCategories('keyspace', ['readonly', 'fast']),
   keys: INSPECT_KEY,
   read: (view, args) => simple(typeName(view.get(args[1]!))),

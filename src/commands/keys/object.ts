@@ -3,11 +3,11 @@
  *
  * Tools use these commands to analyze a data set, so the replies follow Redis: the encoding that its default
  * settings would choose, and a size estimated from a few sampled elements. See docs/internals/key-layout.md for how
- * Talus actually stores values. Idle times and access frequencies are not stored with keys.
+ * Talus actually stores values.
  */
 
 import { bulk, error, integer, NULL, type Reply } from '../../resp/reply.js';
-import type { Fields, Pair, ReadContext, StringRecord, View } from '../../slot/model/txn.js';
+import type { Fields, KeyAccess, Pair, ReadContext, StringRecord, View } from '../../slot/model/txn.js';
 import { integerArgument, isKeyword, parseInteger } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
 import { type Args, CommandError, type LocalCommand, type ReadCommand } from '../core/command-spec.js';
@@ -110,13 +110,24 @@ function objectSubcommand(
     arity: 3,
     ...flagsAndCategories('keyspace', ['readonly']),
     keys: KEY,
+    touches: 'never',
     read: (view, args, ctx) => (view.get(args[2]!) === undefined ? NULL : read(view, args[2]!, ctx)),
   };
 }
 
+function accessSubcommand(name: string, summary: string, format: (access?: KeyAccess) => Reply): ReadCommand {
+  return {
+    ...objectSubcommand(name, summary, (view, key) => format(view.accessOf?.(key))),
+    readDeterministic: (view, args) => (view.get(args[2]!) === undefined ? NULL : format()),
+  };
+}
+
+const POLICY_NOTE =
+  'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.';
 const NO_FREQUENCY = error(
-  'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
+  `ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${POLICY_NOTE}`,
 );
+const NO_IDLE_TIME = error(`ERR An LFU maxmemory policy is selected, idle time not tracked. ${POLICY_NOTE}`);
 
 const objectHelp = {
   name: 'object|help',
@@ -131,9 +142,9 @@ const objectHelp = {
       'ENCODING <key>',
       '    Return the encoding that Redis would choose for the value of <key>.',
       'FREQ <key>',
-      '    Return an error: access frequencies are not tracked.',
+      '    Return the logarithmic access counter of <key>. Requires an LFU policy.',
       'IDLETIME <key>',
-      '    Return 0: idle times are not tracked.',
+      '    Return the seconds since <key> was last used, or 0 if the table has no size limit.',
       'REFCOUNT <key>',
       '    Return 1: values are not shared.',
     ]),
@@ -153,9 +164,13 @@ const object = {
       'Returns the encoding that Redis would choose for a value.',
       (view, key, ctx) => bulk(redisEncoding(view, key, ctx)!),
     ),
-    objectSubcommand('freq', 'Returns an error: access frequencies are not tracked.', () => NO_FREQUENCY),
+    accessSubcommand('freq', 'Returns the logarithmic access counter of a key.', (access) =>
+      access?.frequency === undefined ? NO_FREQUENCY : integer(access.frequency),
+    ),
     objectHelp,
-    objectSubcommand('idletime', 'Returns 0: idle times are not tracked.', () => integer(0)),
+    accessSubcommand('idletime', 'Returns the seconds since a key was last used.', (access) =>
+      access?.frequency === undefined ? integer(Math.floor((access?.idleMs ?? 0) / 1000)) : NO_IDLE_TIME,
+    ),
     objectSubcommand('refcount', 'Returns 1: values are not shared.', () => integer(1)),
   ],
   local: () => error(SYNTAX_ERROR),
@@ -174,6 +189,7 @@ const usage = {
   group: 'server',
   complexity: 'O(N) where N is the number of samples.',
   arity: -3,
+  touches: 'never',
   ...flagsAndCategories([], ['readonly']),
   keys: KEY,
   validate: (args: Args) => void parseSamples(args),

@@ -1,9 +1,6 @@
 /**
  * CLIENT and its subcommands for the current connection. The subcommands that act on other connections are in
  * commands/server/client-admin.ts.
- *
- * NO-EVICT and NO-TOUCH are accepted but have no effect, because Talus never evicts clients and does not
- * record key access times.
  */
 import { bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import { isKeyword } from '../core/arguments.js';
@@ -120,14 +117,17 @@ const noEvict = {
 
 const noTouch = {
   name: 'client|no-touch',
-  summary:
-    'Controls whether commands update key access times. Has no effect, because Talus does not record them.',
+  summary: 'Controls whether commands update key access times.',
   since: '7.2.0',
   group: 'connection',
   complexity: 'O(1)',
   arity: 3,
   ...PLAIN,
-  local: acceptOnOrOff,
+  local(session, args) {
+    const reply = acceptOnOrOff(session, args);
+    if (reply === OK) session.noTouch = isKeyword(args[2]!, 'on');
+    return reply;
+  },
 } as const satisfies LocalCommand;
 
 const reply = {
@@ -173,7 +173,7 @@ const help = {
       'NO-EVICT (ON|OFF)',
       '    Accepted for compatibility. Clients are never evicted.',
       'NO-TOUCH (ON|OFF)',
-      '    Accepted for compatibility. Key access times are not recorded.',
+      '    Control whether commands other than TOUCH count as uses of their keys.',
       'PAUSE <timeout> [WRITE|ALL]',
       '    Suspend all, or only write, commands on this node for <timeout> milliseconds.',
       'REPLY (ON|OFF|SKIP)',

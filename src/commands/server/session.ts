@@ -82,6 +82,8 @@ export interface Session {
   readonly isReplicaPort?: boolean;
   /** Set by READONLY. Reads are then served by this node's own replica, if it has one. */
   allowFollowerRead: boolean;
+  /** Set by CLIENT NO-TOUCH. */
+  noTouch: boolean;
   /** Closes the connection after the pending replies have been sent. */
   quit(): void;
   /** Restores the state of a new connection (RESET). */

@@ -57,6 +57,7 @@ const watch = {
   keys: keys(keysFrom(1, 'RO')),
   policy: { request: 'special', response: 'special' },
   transactionRole: 'watch',
+  touches: 'never',
   // Runs on each slot that holds a watched key. The connection keeps the replies for its EXEC.
   read: (view, args) => bulk(view.watch(args.slice(1))),
 } as const satisfies ReadCommand;

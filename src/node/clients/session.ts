@@ -10,6 +10,7 @@
  */
 
 import { RESTORING } from '../../bulk-load/state-machine.js';
+import { CALL_FLAGS_LEVEL } from '../../cluster/features.js';
 import {
   type Args,
   CommandError,
@@ -68,6 +69,7 @@ export class ClientSession implements Session, RequestHandler {
   libName = '';
   libVersion = '';
   allowFollowerRead: boolean;
+  noTouch = false;
   readonly context: ClientContext;
   readonly replies = new ReplyMode();
   readonly transaction: Transaction;
@@ -260,10 +262,14 @@ export class ClientSession implements Session, RequestHandler {
     return recordReply(await execTransaction(this, queued));
   }
 
+  get sendsNoTouch(): boolean {
+    return this.noTouch && this.deps.topology().featureLevel >= CALL_FLAGS_LEVEL;
+  }
+
   /** The queue of the session's requests to slots, created on first use. */
   get queue(): SessionQueue {
     const { deps, connection } = this;
-    this.lazyQueue ??= new SessionQueue(deps.router, `${deps.incarnation}:${connection.id}`);
+    this.lazyQueue ??= new SessionQueue(deps.router, `${deps.incarnation}:${connection.id}`, this);
     return this.lazyQueue;
   }
 
@@ -368,6 +374,7 @@ export class ClientSession implements Session, RequestHandler {
   reset(): void {
     this.name = '';
     this.allowFollowerRead = this.isReplicaPort;
+    this.noTouch = false;
     this.pubsub.close();
     this.transaction.end();
     this.connection.protocol = 2;

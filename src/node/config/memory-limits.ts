@@ -23,6 +23,7 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
   memory.pool.limitBytes = poolBytes;
   memory.writeBuffer.limitBytes = dirtyBytesLimit(config);
   memory.vectorIndexes.limitBytes = totalBytes / 2;
+  memory.accessHistory.limitBytes = totalBytes / 8;
   memory.queries.limitBytes = heapBytes / 2;
   for (const account of [memory.repliesToPeers, memory.repliesFromPeers]) account.limitBytes = totalBytes / 4;
   for (const account of [memory.replies, memory.transactions]) account.limitBytes = heapBytes / 4;

@@ -2,18 +2,21 @@
  * Enforces the size limit of one table in the slots that this node leads.
  *
  * The limit applies to the table as a whole, however unevenly its keys are distributed. Each leader knows the sizes
- * of the other slots from their recent reports, and evicts its own slot's share of the excess. Only measured
- * bytes count toward the excess. A report that is missing, or describes another key range, counts as zero, so a
- * failover, split or merge can delay an eviction but never cause one.
+ * of the other slots from their recent reports, and how cold their keys are. All leaders thus arrive at about the same
+ * *cutoff*, and each evicts a share of the excess that matches its share of the keys beyond the cutoff.
+ *
+ * Only measured bytes count toward the excess. A report that is missing, or describes another key range, counts as
+ * zero, so a failover, split or merge can delay an eviction but never cause one.
  */
+
 import { evictionPolicyOf } from '../../cluster/table-limit.js';
 import type { TableInfo } from '../../cluster/topology.js';
-import type { SlotUsageReport } from '../../rpc/codec/usage-codec.js';
+import type { ColdnessBand, SlotUsageReport } from '../../rpc/codec/usage-codec.js';
 import type { Env } from '../../runtime/env.js';
 import type { Interval } from '../../slot/model/position.js';
 import { encodeInterval } from '../../slot/model/range-records.js';
 import { intervalOf } from '../../slot/model/table-layout.js';
-import { type AccessMeasure, AccessSketch } from '../../slot/state/usage/access-sketch.js';
+import { sumOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
 import { SlotEvictor } from './slot-evictor.js';
 
@@ -32,12 +35,11 @@ const OVERRUN = 1.04;
 const DAMPING_WITH_OTHER_LEADERS = 0.5;
 /** Each step of slowdown about halves the write rate. */
 const SLOWDOWN_MAX = 7;
-const MEASURES: readonly AccessMeasure[] = ['lru', 'lrm', 'lfu'];
+/** This fraction of the keys is beyond the cutoff. A smaller one is more exact, but more keys are read to find them. */
+const COLD_FRACTION = 0.1;
 
 export class LimitedTable {
   private readonly evictors = new Map<number, SlotEvictor>();
-  /** Shared by the table's slots on this node, so that it survives their splits and merges. */
-  private accesses: AccessSketch | undefined;
   /** The size of the slots that other nodes lead. */
   private remoteBytes = 0;
   private previousBytes = 0;
@@ -62,17 +64,15 @@ export class LimitedTable {
     this.updateEvictors(table);
     const remote = this.remoteReports(table);
     this.remoteBytes = remote.reduce((sum, { bytes }) => sum + bytes, 0);
-    this.enforce(
-      table,
-      remote.reduce((sum, { measuredBytes }) => sum + measuredBytes, 0),
-    );
-    return [...this.evictors].map(([groupId, { usage, slot }]) => ({
+    this.enforce(table, remote);
+    return [...this.evictors].map(([groupId, { usage, slot, bands }]) => ({
       groupId,
       measuredBytes: usage.bytes,
       keys: usage.keys,
       bytes: usage.expectedBytes,
       term: slot.raft.term,
       range: encodeRange(slot.state.range),
+      bands,
     }));
   }
 
@@ -80,16 +80,17 @@ export class LimitedTable {
     for (const evictor of this.evictors.values()) evictor.stop();
   }
 
-  private updateEvictors({ groups }: TableInfo): void {
+  private updateEvictors(table: TableInfo): void {
     for (const [groupId, evictor] of this.evictors) {
-      if (evictor.isCurrent && holdsOwnRange(evictor.slot)) continue;
+      if (evictor.isCurrent && evictor.tryAdopt(evictionPolicyOf(table)) && holdsOwnRange(evictor.slot))
+        continue;
       evictor.stop();
       this.evictors.delete(groupId);
     }
-    for (const { groupId } of groups) {
+    for (const { groupId } of table.groups) {
       const slot = this.deps.getReplica(groupId);
       if (slot?.isLeaderUpToDate !== true || !holdsOwnRange(slot) || this.evictors.has(groupId)) continue;
-      const evictor = new SlotEvictor(this.deps.env, slot);
+      const evictor = new SlotEvictor(this.deps.env, slot, table);
       evictor.usage.inheritedBytes = this.reportFor(groupId, slot.state.range)?.bytes ?? 0;
       this.evictors.set(groupId, evictor);
     }
@@ -111,36 +112,52 @@ export class LimitedTable {
     return report?.range === undefined || report.range === encodeRange(range) ? report : undefined;
   }
 
-  private enforce(table: TableInfo, remoteMeasuredBytes: number): void {
+  private enforce(table: TableInfo, remote: readonly SlotUsageReport[]): void {
     const { usedBytes } = this;
     const limit = table.sizeLimitBytes!;
     const policy = evictionPolicyOf(table);
     const evictors = [...this.evictors.values()];
-    this.updateSketch(MEASURES.find((measure) => policy.endsWith(measure)));
     const isLosingGround =
       policy !== 'noeviction' && usedBytes > limit * OVERRUN && usedBytes > this.previousBytes;
     this.slowdown = Math.max(0, Math.min(this.slowdown + (isLosingGround ? 1 : -1), SLOWDOWN_MAX));
     this.previousBytes = usedBytes;
-    const measuredBytes = evictors.reduce((sum, { usage }) => sum + usage.bytes, remoteMeasuredBytes);
+    const measuredBytes =
+      sumOf(evictors, ({ usage }) => usage.bytes) + sumOf(remote, (slot) => slot.measuredBytes);
+    // Leaders of an older version report no bands, and evict in proportion to their size.
+    const comparable = 1 - sumOf(remote, (slot) => (slot.bands ? 0 : slot.measuredBytes)) / measuredBytes;
+    const isOver = measuredBytes > limit && policy !== 'noeviction';
+    const excess = isOver ? (measuredBytes - limit * LOW_WATERMARK) * comparable : 0;
+    for (const evictor of evictors) evictor.updateBands(isOver);
+    const bands = isOver ? [...evictors, ...remote].flatMap((slot) => slot.bands ?? []) : [];
+    const cutoff = findCutoff(bands, excess);
+    const coldBytes = (band: ColdnessBand): number => (band.coldness >= cutoff ? band.bytes : 0);
     const damping = this.remoteBytes > 0 ? DAMPING_WITH_OTHER_LEADERS : 1;
-    const excess = measuredBytes > limit ? (measuredBytes - limit * LOW_WATERMARK) * damping : 0;
+    const share = (excess * damping) / Math.max(1, sumOf(bands, coldBytes));
+    // The job's share of the time, which is the cube of its debt, grows in proportion to the excess.
+    // Debt above 1 would also slow down other tables, so this table has its own write pressure.
+    const debt = isOver
+      ? Math.min(1, (usedBytes / limit - LOW_WATERMARK) / (OVERRUN - LOW_WATERMARK)) ** (1 / 3)
+      : 0;
     for (const evictor of evictors) {
       const { usage } = evictor;
-      usage.accesses = this.accesses;
       usage.writePressure = 1 - 2 ** -this.slowdown;
-      evictor.request(policy, excess > 0 ? (excess * usage.bytes) / measuredBytes : 0);
-      const hasNothingToEvict =
-        evictor.isExhausted || (usage.isMeasured && usage.keys === 0 && policy.startsWith('volatile'));
       usage.rejectAboveBytes =
-        rejectionThreshold(table, hasNothingToEvict) - (usedBytes - usage.expectedBytes);
+        rejectionThreshold(table, evictor.isExhausted) - (usedBytes - usage.expectedBytes);
+      evictor.request(share * sumOf(evictor.bands, coldBytes), cutoff, debt);
     }
   }
+}
 
-  private updateSketch(measure: AccessMeasure | undefined): void {
-    if (this.evictors.size === 0) return;
-    if (this.accesses?.measure !== measure) this.accesses = measure && new AccessSketch(measure);
-    this.accesses?.reserve([...this.evictors.values()].reduce((sum, { slot }) => sum + slot.state.keys, 0));
+/** Returns the highest coldness that `COLD_FRACTION` of the keys reach, and enough of them to cover the excess. */
+function findCutoff(bands: ColdnessBand[], excessBytes: number): number {
+  let keys = COLD_FRACTION * sumOf(bands, (band) => band.keys);
+  let bytes = excessBytes;
+  for (const band of bands.sort((a, b) => b.coldness - a.coldness)) {
+    keys -= band.keys;
+    bytes -= band.bytes;
+    if (keys <= 0 && bytes <= 0) return band.coldness;
   }
+  return 0;
 }
 
 /** Between a split or merge and its handover, a slot has its new key range but still its old keys. */

@@ -1,56 +1,90 @@
 /**
  * Measures one slot that this node leads, and evicts its keys on request.
  *
- * Like Redis, it approximates the policy by sampling. A hand sweeps through the slot's keys, and the coldest fifth
- * of each sample is evicted. The leader only chooses the keys. They are deleted by a log entry, so that all replicas
- * stay equal.
+ * A hand sweeps through the slot's keys, and evicts those that are beyond the table's cutoff. The leader only chooses
+ * the keys. They are deleted by a log entry, so that all replicas stay equal.
  */
-import type { EvictionPolicy } from '../../cluster/table-limit.js';
-import { type Env, pause } from '../../runtime/env.js';
-import { fromKeyName } from '../../slot/model/key-encoding.js';
+
+import { type EvictionPolicy, evictionPolicyOf } from '../../cluster/table-limit.js';
+import type { TableInfo } from '../../cluster/topology.js';
+import type { ColdnessBand } from '../../rpc/codec/usage-codec.js';
+import type { Env } from '../../runtime/env.js';
+import type { Job } from '../../runtime/jobs/job.js';
+import { RecurringJob } from '../../runtime/jobs/recurring-job.js';
+import { fromKeyName, hashPosition } from '../../slot/model/key-encoding.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import type { ScanPosition } from '../../slot/model/txn.js';
-import { type SweptBatch, type SweptKey, sweepKeys } from '../../slot/state/usage/key-sweep.js';
+import { KeySample } from '../../slot/state/usage/key-sample.js';
+import type { SweptKey } from '../../slot/state/usage/key-size.js';
+import { sweepKeys } from '../../slot/state/usage/key-sweep.js';
 import { SlotUsage } from '../../slot/state/usage/slot-usage.js';
+import { sumOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
 
-const KEYS_PER_SWEEP = 1000;
-/** At most one in this many sampled keys is evicted. */
-const SAMPLES_PER_EVICTION = 5;
+const KEYS_PER_STEP = 500;
+/** A step that needs few victims reads only this many keys for each. */
+const KEYS_PER_VICTIM = 10;
 /** Limits the size of a log entry if the keys have long names. */
 const NAME_BYTES_PER_ENTRY_MAX = 256 * 1024;
 /** Several entries are in flight, so that the eviction rate does not depend on the commit latency. */
 const ENTRIES_IN_FLIGHT_MAX = 8;
-/** After a search of the whole slot has found nothing to evict, the next one waits this many times as long. */
-const EXHAUSTED_PAUSE_FACTOR = 10;
-const EXHAUSTED_PAUSE_MS_MIN = 500;
-/** The pause between two batches of the measurement, which leaves the disk and the event loop to clients. */
-const MEASURE_PAUSE_MS = 1;
+/** The slots of a table divide these among them. */
+const SAMPLED_KEYS = 512;
+const SAMPLED_KEYS_PER_SLOT_MIN = 32;
+const SAMPLED_KEYS_PER_BAND = 8;
+/** Below the limit, the bands are only needed for the first eviction. */
+const BANDS_LIFETIME_MS = 1000;
+const MEASUREMENT_URGENT_AFTER_MS = 1000;
 
 export class SlotEvictor {
   readonly usage: SlotUsage;
-  /** True if the last search found no key with an expiry, and the policy evicts no others. */
-  isExhausted = false;
+  bands: readonly ColdnessBand[] = [];
+  private bandsExpireAtMs = Number.NEGATIVE_INFINITY;
   private readonly term: number;
-  private policy: EvictionPolicy = 'noeviction';
+  private readonly measurement: RecurringJob;
+  private readonly eviction: RecurringJob;
+  private readonly bandCount: number;
+  private policy: EvictionPolicy;
   private hand: ScanPosition;
   private bytesToEvict = 0;
+  private cutoff = 0;
+  private debt = 0;
   /** The names of the keys whose eviction has been proposed but not applied, and their total size. */
   private readonly evicting = new Set<string>();
   private evictingBytes = 0;
   private entriesInFlight = 0;
-  private searchAfterMs = Number.NEGATIVE_INFINITY;
-  private isBusy = false;
 
   constructor(
     private readonly env: Env,
     readonly slot: NodeSlot,
+    table: TableInfo,
   ) {
     this.term = slot.raft.term;
+    this.policy = evictionPolicyOf(table);
     this.hand = slot.state.order.firstPosition;
-    this.usage = new SlotUsage(slot.state.order);
+    const sampleSize = Math.max(SAMPLED_KEYS / table.slots, SAMPLED_KEYS_PER_SLOT_MIN);
+    this.bandCount = sampleSize / SAMPLED_KEYS_PER_BAND;
+    this.usage = new SlotUsage(
+      slot.state.order,
+      new KeySample(sampleSize, this.policy.startsWith('volatile')),
+    );
     slot.state.usage = this.usage;
     if (slot.state.keys === 0) this.usage.onCleared();
+    const spec = {
+      subject: `group ${slot.descriptor.groupId}`,
+      debt: () => this.debt,
+      isNeeded: () => this.isCurrent,
+    };
+    const onError = (error: unknown) => this.isCurrent && slot.unreadable.onReadFailed(error);
+    const measurement = { ...spec, kind: 'measurement', urgentAfterMs: MEASUREMENT_URGENT_AFTER_MS } as const;
+    this.measurement = new RecurringJob(env, measurement, (job) => this.measure(job), onError);
+    this.eviction = new RecurringJob(env, { ...spec, kind: 'eviction' }, (job) => this.sweep(job), onError);
+  }
+
+  /** True if no key has an expiry, and the policy evicts no others. */
+  get isExhausted(): boolean {
+    const { isMeasured, sample } = this.usage;
+    return isMeasured && sample.onlyVolatile && this.bands.length === 0 && !sample.isDepleted;
   }
 
   /** False once the replica has lost its leadership, or has switched its state, as in a split. */
@@ -60,98 +94,99 @@ export class SlotEvictor {
   }
 
   stop(): void {
+    for (const job of [this.measurement, this.eviction]) void job.close();
     if (this.slot.state.usage === this.usage) this.slot.state.usage = undefined;
   }
 
-  /** Replaces the previous request. `bytes` includes the evictions that are still in flight. */
-  request(policy: EvictionPolicy, bytes: number): void {
-    if (policy !== this.policy) {
-      this.isExhausted = false;
-      this.searchAfterMs = Number.NEGATIVE_INFINITY;
-    }
+  /** Returns false if the policy applies to other keys, so that the slot must be sampled again. */
+  tryAdopt(policy: EvictionPolicy): boolean {
     this.policy = policy;
-    this.bytesToEvict = policy === 'noeviction' ? 0 : bytes - this.evictingBytes;
-    this.resume();
+    return policy.startsWith('volatile') === this.usage.sample.onlyVolatile;
   }
 
-  private resume(): void {
-    if (this.isBusy || (this.usage.isMeasured && this.bytesToEvict <= 0)) return;
-    this.isBusy = true;
-    this.work()
-      .catch((error) => this.isCurrent && this.slot.unreadable.onReadFailed(error))
-      .finally(() => {
-        this.isBusy = false;
-      });
+  updateBands(isOverLimit: boolean): void {
+    const nowMs = this.env.monotonicMs();
+    const isFresh = !isOverLimit && this.bands.length > 0 && nowMs < this.bandsExpireAtMs;
+    if (isFresh || this.policy === 'noeviction') return;
+    this.bandsExpireAtMs = nowMs + BANDS_LIFETIME_MS;
+    const { keys, population } = this.usage.sample;
+    const ranked = this.rank(keys, 0);
+    const scale = (amount: number): number => Math.ceil((amount * Math.max(1, population)) / keys.length);
+    const size = Math.ceil(ranked.length / this.bandCount);
+    const bands: ColdnessBand[] = [];
+    for (let at = 0; at < ranked.length; at += size) {
+      const band = ranked.slice(at, at + size);
+      const bytes = scale(sumOf(band, ({ key }) => key.bytes));
+      bands.push({ coldness: band.at(-1)!.coldness, keys: scale(band.length), bytes });
+    }
+    this.bands = bands;
   }
 
-  private async work(): Promise<void> {
-    const { env, usage } = this;
-    while (this.isCurrent && usage.unmeasuredFrom !== undefined) {
-      await this.sweep(usage.unmeasuredFrom, ({ keys, next }) => {
-        for (const { bytes } of keys) usage.bytes += bytes;
+  /** Replaces the previous request. `bytes` includes the evictions in flight, and `debt` is 0 below the limit. */
+  request(bytes: number, cutoff: number, debt: number): void {
+    this.bytesToEvict = bytes - this.evictingBytes;
+    this.cutoff = cutoff;
+    this.debt = debt;
+    if (!this.usage.isMeasured) this.measurement.wake();
+    else if (this.shouldSweep) this.eviction.wake();
+  }
+
+  private get shouldSweep(): boolean {
+    const hasWork = this.bytesToEvict > 0 || (this.debt > 0 && this.usage.sample.isDepleted);
+    return hasWork && this.entriesInFlight < ENTRIES_IN_FLIGHT_MAX;
+  }
+
+  private async measure(job: Job): Promise<void> {
+    const { usage, slot } = this;
+    while (usage.unmeasuredFrom !== undefined) {
+      await sweepKeys(slot.state, usage.unmeasuredFrom, KEYS_PER_STEP, ({ keys, next }) => {
+        for (const key of keys) usage.sample.add(key);
+        usage.bytes += sumOf(keys, ({ bytes }) => bytes);
         usage.keys += keys.length;
         usage.unmeasuredFrom = next;
       });
-      await pause(env, MEASURE_PAUSE_MS);
-    }
-    while (
-      this.mayEvict &&
-      this.entriesInFlight < ENTRIES_IN_FLIGHT_MAX &&
-      env.monotonicMs() >= this.searchAfterMs
-    ) {
-      const { policy } = this;
-      const startedMs = env.monotonicMs();
-      const sample = await this.sample();
-      if (!this.mayEvict || policy !== this.policy) return;
-      this.isExhausted = this.evictsOnlyVolatile && sample.length === 0 && this.evicting.size === 0;
-      if (sample.length > 0) this.evict(this.chooseVictims(sample));
-      else {
-        const pauseMs = Math.max(
-          EXHAUSTED_PAUSE_FACTOR * (env.monotonicMs() - startedMs),
-          EXHAUSTED_PAUSE_MS_MIN,
-        );
-        this.searchAfterMs = env.monotonicMs() + pauseMs;
-      }
+      job.progress(usage.keys, slot.state.keys);
+      await job.yield();
     }
   }
 
-  private get mayEvict(): boolean {
-    return this.bytesToEvict > 0 && this.isCurrent;
-  }
-
-  private get evictsOnlyVolatile(): boolean {
-    return this.policy.startsWith('volatile');
-  }
-
-  /** Advances the hand until it has found enough keys that may be evicted, or has passed every key. */
-  private async sample(): Promise<readonly SweptKey[]> {
-    const { state } = this.slot;
-    if (this.evictsOnlyVolatile && state.expiry.nextMs === Number.POSITIVE_INFINITY) return [];
-    const sample = new Map<string, SweptKey>();
-    let [passed, wraps] = [0, 0];
-    while (this.mayEvict && sample.size < KEYS_PER_SWEEP / 2 && passed < state.keys && wraps < 2)
-      await this.sweep(this.hand, ({ keys, next }) => {
-        for (const key of keys)
-          if ((key.expireAtMs !== undefined || !this.evictsOnlyVolatile) && !this.evicting.has(key.name))
-            sample.set(key.name, key);
-        passed += keys.length;
-        if (next === undefined) wraps++;
-        this.hand = next ?? state.order.firstPosition;
+  /** Passes each key about once at most, because the cutoff may be out of date. */
+  private async sweep(job: Job): Promise<void> {
+    const { slot } = this;
+    const { sample } = this.usage;
+    for (let passed = 0; this.shouldSweep && passed <= slot.state.keys; ) {
+      const wanted = Math.max(1, (this.bytesToEvict * this.usage.keys) / Math.max(1, this.usage.bytes));
+      const count = Math.min(KEYS_PER_STEP, Math.ceil(wanted * KEYS_PER_VICTIM) + passed);
+      passed += count;
+      let victims: readonly SweptKey[] = [];
+      await sweepKeys(slot.state, this.hand, count, ({ keys, next }) => {
+        for (const key of keys) sample.offer(key);
+        this.hand = next ?? slot.state.order.firstPosition;
+        victims = this.chooseVictims(keys);
       });
-    return [...sample.values()].filter(({ name }) => !this.slot.unreadable.has(name));
+      if (victims.length > 0 && this.isCurrent) this.evict(victims);
+      else if (!sample.isDepleted && (this.debt >= 1 || sample.isComplete)) this.skipWarmKeys();
+      const evictedBytes = job.done + sumOf(victims, ({ bytes }) => bytes);
+      job.progress(evictedBytes, evictedBytes + Math.max(0, Math.ceil(this.bytesToEvict)));
+      await job.yield();
+    }
   }
 
-  private sweep(from: ScanPosition, onBatch: (batch: SweptBatch) => void): Promise<void> {
-    return sweepKeys(this.slot.state, from, KEYS_PER_SWEEP, onBatch);
+  /** Moves the hand to a cold key of the sample. Doing so all the time would leave the sample warmer than the slot. */
+  private skipWarmKeys(): void {
+    const { order } = this.slot.state;
+    const name = this.rank(this.usage.sample.keys, this.cutoff).find(({ key }) => this.isAvailable(key))?.key
+      .name;
+    if (name !== undefined)
+      this.hand = order.isByRange ? name : hashPosition(order.hashesOf(fromKeyName(name)));
   }
 
-  private chooseVictims(sample: readonly SweptKey[]): readonly SweptKey[] {
-    const ranked = sample.map((key) => ({ key, coldness: this.coldness(key) }));
-    ranked.sort((a, b) => b.coldness - a.coldness);
+  private chooseVictims(keys: readonly SweptKey[]): readonly SweptKey[] {
     const victims: SweptKey[] = [];
     let nameBytes = 0;
-    for (const { key } of ranked.slice(0, Math.ceil(sample.length / SAMPLES_PER_EVICTION))) {
+    for (const { key } of this.rank(keys, this.cutoff)) {
       if (this.bytesToEvict <= 0 || nameBytes >= NAME_BYTES_PER_ENTRY_MAX) break;
+      if (!this.isAvailable(key)) continue;
       victims.push(key);
       nameBytes += key.name.length;
       this.bytesToEvict -= key.bytes;
@@ -159,9 +194,24 @@ export class SlotEvictor {
     return victims;
   }
 
+  private isAvailable({ name }: SweptKey): boolean {
+    return !this.evicting.has(name) && !this.slot.state.locks.isHeld(name);
+  }
+
+  /** Returns the evictable keys that reach the cutoff, coldest first. */
+  private rank(keys: readonly SweptKey[], cutoff: number): { key: SweptKey; coldness: number }[] {
+    return keys
+      .filter((key) => this.usage.sample.isEvictable(key.expireAtMs) && !this.slot.unreadable.has(key.name))
+      .map((key) => ({ key, coldness: this.coldness(key) }))
+      .filter(({ coldness }) => coldness >= cutoff)
+      .sort((a, b) => b.coldness - a.coldness);
+  }
+
   private coldness({ name, expireAtMs = 0 }: SweptKey): number {
-    if (this.policy === 'volatile-ttl') return -expireAtMs;
-    return this.usage.accesses?.coldness(name) ?? this.env.random.float();
+    if (this.policy === 'volatile-ttl') return Number.MAX_SAFE_INTEGER - expireAtMs;
+    return this.policy.endsWith('random')
+      ? this.env.random.u32()
+      : (this.slot.state.accesses?.coldness(name) ?? 0);
   }
 
   /** The outcome is ignored. If the keys remain, so does the excess, and the next request covers it. */
@@ -172,13 +222,13 @@ export class SlotEvictor {
     this.evictingBytes += bytes;
     this.entriesInFlight++;
     const keys = victims.map(({ name }) => fromKeyName(name));
-    const body = internalBatch({ kind: 'evict', keys, onlyVolatile: this.evictsOnlyVolatile });
+    const body = internalBatch({ kind: 'evict', keys, onlyVolatile: this.usage.sample.onlyVolatile });
     const deadlineMs = env.monotonicMs() + slot.settings.requestTimeoutMs;
     const done = (): void => {
       for (const { name } of victims) this.evicting.delete(name);
       this.evictingBytes -= bytes;
       this.entriesInFlight--;
-      env.defer(() => this.resume());
+      if (this.shouldSweep) this.eviction.wake();
     };
     slot.execute(
       { session: 'eviction', kind: 'write', allowFollowerRead: false, body, deadlineMs, done },

@@ -6,10 +6,12 @@
  * The requests that the session has sent behind a declined read are rejected too, so that they cannot overtake it.
  * The peer then sends all of them again, starting with an ordinary read.
  */
+
 import type { Args } from '../../commands/core/command-spec.js';
 import { lookupCommand, resolveCommand } from '../../commands/core/command-table.js';
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import { stateMachine } from '../../scripting/state-machine.js';
+import { NO_TOUCH } from '../../slot/model/call-flags.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import { PageFault } from '../../slot/model/txn.js';
 import { ownsRequest } from '../../slot/requests/range-check.js';
@@ -84,7 +86,7 @@ export class ReadVetting {
     const nowMs = clock.lastStampMs;
     const view = new ReadView(state, nowMs, new LoadProgress(), nowMs);
     try {
-      const reply = stateMachine.read(view, argv, { nowMs, random: env.random });
+      const reply = stateMachine.read(view, argv, { nowMs, random: env.random, flags: NO_TOUCH });
       return estimateReplyBytes(reply) + (reply.kind === 'integer' ? 0 : growthBytes);
     } catch (error) {
       if (!(error instanceof PageFault)) throw error;

@@ -15,6 +15,7 @@
  * Older releases use the same encoding, so it must not change.
  */
 
+import { NO_TOUCH, withFlag } from '../../slot/model/call-flags.js';
 import type { CommandBatch, RequestBody, WatchedKeys } from '../../slot/model/request-body.js';
 import {
   bodyFromCommands,
@@ -57,6 +58,12 @@ export function decodePayload(kind: CommandBatch['kind'], encoded: readonly Argv
   const watches = encoded.filter(([first]) => first?.equals(WATCH));
   const body = bodyFromCommands(kind, encoded.slice(watches.length));
   return { ...body, watched: watches.map(([, ...args]) => decodeWatchedKeys(args)) };
+}
+
+export function withNoTouch<P extends Payload>(payload: P): P {
+  if (payload.kind === 'step') return payload;
+  if (payload.kind !== 'distTxn') return { ...payload, flags: NO_TOUCH };
+  return { ...payload, commands: payload.commands.map((command) => withFlag(command, NO_TOUCH)) };
 }
 
 function encodeDistTxn({ watched, commands }: DistTxn): readonly Argv[] {

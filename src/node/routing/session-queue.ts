@@ -40,7 +40,7 @@ import type { ForwardOutcome, Leadership, ReadReplies } from './forwarder.js';
 import { isSameLeadership } from './leader-cache.js';
 import { startsWithReadsToLog } from './logged-reads.js';
 import { findOvertaken, isOvertaken } from './overtaken.js';
-import type { Payload } from './payload.js';
+import { type Payload, withNoTouch } from './payload.js';
 import { findNewRoute, REROUTE_PAUSE_MS } from './reroute.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
@@ -133,6 +133,7 @@ export class SessionQueue {
   constructor(
     readonly router: Router,
     public name: string,
+    private readonly client?: { readonly sendsNoTouch: boolean },
   ) {
     this.writes = new SessionWrites(router.asyncCommits);
     this.layout = router.node.topology().layout;
@@ -175,7 +176,7 @@ export class SessionQueue {
     const replies = this.router.local.readNow(
       groupId,
       this.name,
-      body,
+      this.client?.sendsNoTouch ? withNoTouch(body) : body,
       0,
       expectedRange,
       this.trackingNodeId,
@@ -185,7 +186,8 @@ export class SessionQueue {
   }
 
   /** Queues a request without trying `readNow`. */
-  add(groupId: number, source: RouteRequest): void {
+  add(groupId: number, original: RouteRequest): void {
+    const source = this.client?.sendsNoTouch ? { ...original, body: withNoTouch(original.body) } : original;
     if (!source.skipsHold) this.requestCount++;
     this.holdIfKeysMoved();
     this.pendingCount++;

@@ -19,6 +19,7 @@ export interface ClientInfo {
   readonly port: Port;
   readonly isReplicaPort: boolean;
   readonly allowFollowerRead: boolean;
+  readonly noTouch: boolean;
   readonly name: string;
   readonly libName: string;
   readonly libVersion: string;
@@ -110,7 +111,7 @@ export function requestBytes(argv: Args): number {
   return argv.reduce((sum, { length }) => sum + headerBytes(length) + length + 2, headerBytes(argv.length));
 }
 
-function clientFlags({ blocked, pubsub, transaction }: ClientInfo): string {
+function clientFlags({ noTouch, blocked, pubsub, transaction }: ClientInfo): string {
   const { state } = pubsub.tracking;
   const flags = [
     pubsub.isSubscribed && 'P',
@@ -119,6 +120,7 @@ function clientFlags({ blocked, pubsub, transaction }: ClientInfo): string {
     state !== undefined && 't',
     state?.isRedirectBroken && 'R',
     state?.isBroadcast && 'B',
+    noTouch && 'T',
   ];
   return flags.filter((flag) => typeof flag === 'string').join('') || 'N';
 }

@@ -41,6 +41,7 @@ export interface CommandExecutorDeps {
   readonly keyspaceEventsEnabled: boolean;
   /** Reads an internal record of the coordinator slot, such as a script. */
   readInternal(name: string): Buffer | undefined;
+  readonly accessHistories: { of(tableId: number): SlotState['accesses'] };
 }
 
 export interface ExecutionResult {
@@ -197,6 +198,7 @@ export class CommandExecutor {
 
   private getState(tableId: number): SlotState {
     const state = this.states.get(tableId) ?? this.tables.newState(tableId);
+    state.accesses = this.deps.accessHistories.of(tableId);
     this.states.set(tableId, state);
     return state;
   }

@@ -39,7 +39,7 @@ import {
 } from '../routing/dist-txn.js';
 import type { RouteOutcome } from '../routing/route.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { CommandExecutor, type ExecutionResult } from './command-executor.js';
+import { CommandExecutor, type CommandExecutorDeps, type ExecutionResult } from './command-executor.js';
 import { DistTxnTables, ReadLimitExceeded, type TableTxns } from './dist-txn-tables.js';
 import { type Failure, LockSet } from './lock-set.js';
 import { LocksRequired, RowsUnavailable } from './remote-rows-engine.js';
@@ -48,6 +48,7 @@ import { SlotsChanged, WholeSlotReader } from './whole-slot-reader.js';
 export interface TxnCoordinatorDeps {
   readonly env: Env;
   readonly stateMachine: StateMachine<Reply>;
+  readonly accessHistories: CommandExecutorDeps['accessHistories'];
   readonly id: string;
   /** The group id of the coordinator slot. */
   readonly coordinator: number;
@@ -219,6 +220,7 @@ export class TxnCoordinator {
       keyspaceEventsEnabled,
       readInternal,
       featureLevel: deps.topology.featureLevel,
+      accessHistories: deps.accessHistories,
       ...this.timeAndSeed,
     });
     try {

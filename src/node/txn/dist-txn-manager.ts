@@ -48,6 +48,7 @@ import { formatTxnId, isGroupOfTxnGone, spansTables } from './txn-id.js';
 interface DistTxnNode {
   readonly incarnation: string;
   readonly router: Router;
+  readonly accessHistories: TxnCoordinatorDeps['accessHistories'];
   readonly sizeLimits: { isFull(tableId: number): boolean };
   readonly pubsub: Pick<PubSub, 'needsKeyEvents' | 'publishNotices'>;
   readonly view: { readonly costs: Pick<CommandCosts, 'instrument'> };
@@ -399,6 +400,7 @@ export class DistTxnManager implements DistTxnDriver {
           isWholeSlotCommand ? intervalOfGroup(table, groupId) : undefined,
         );
       },
+      accessHistories: node.accessHistories,
       keyspaceEventsEnabled: node.pubsub.needsKeyEvents,
       publish: (notices, groupId) => node.pubsub.publishNotices(notices, groupId),
     };

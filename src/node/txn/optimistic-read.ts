@@ -25,6 +25,7 @@ import { SlotsChanged } from './whole-slot-reader.js';
 export type OptimisticReadDeps = Pick<
   TxnCoordinatorDeps,
   | 'env'
+  | 'accessHistories'
   | 'stateMachine'
   | 'coordinator'
   | 'topology'
@@ -84,6 +85,7 @@ export class OptimisticRead {
     const { featureLevel } = this.deps.topology;
     const executorDeps = {
       env,
+      accessHistories: this.deps.accessHistories,
       stateMachine,
       coordinator,
       keyspaceEventsEnabled,

@@ -3,7 +3,8 @@
  * with a size limit (`node/limits/size-limits.ts`). It travels on the control stream.
  *
  * The message is `u8 0x57`, followed by `varint groupId | varint measuredBytes | varint keys | varint bytes |
- * varint term | string range` for each slot. Below feature level 8, the tag is 0x55 and each slot ends after `keys`.
+ * varint term | string range | varint count` and `count` times `varint coldness | varint keys | varint bytes` for each
+ * slot. Below feature level 8, the tag is 0x55 and each slot ends after `keys`.
  */
 
 import { MEASURED_USAGE_LEVEL } from '../../cluster/features.js';
@@ -12,6 +13,14 @@ import { ByteReader, ByteWriter } from '../../util/bytes.js';
 
 const SHORT_USAGE_TAG = tagOf('shortUsage');
 const USAGE_TAG = tagOf('usage');
+
+/** A quantile of the keys that a slot may evict, estimated from a sample. */
+export interface ColdnessBand {
+  /** That of the band's warmest key. */
+  readonly coldness: number;
+  readonly keys: number;
+  readonly bytes: number;
+}
 
 export interface SlotUsageReport {
   readonly groupId: number;
@@ -23,14 +32,18 @@ export interface SlotUsageReport {
   readonly term: number;
   /** The key range that the sizes refer to, in encoded form. Undefined below feature level 8. */
   readonly range: string | undefined;
+  /** Absent below feature level 8. */
+  readonly bands?: readonly ColdnessBand[];
 }
 
 export function encodeUsageMessage(reports: readonly SlotUsageReport[], featureLevel: number): Buffer {
   const isShort = featureLevel < MEASURED_USAGE_LEVEL;
   const out = new ByteWriter().u8(isShort ? SHORT_USAGE_TAG : USAGE_TAG);
-  for (const { groupId, measuredBytes, keys, bytes, term, range = '' } of reports) {
+  for (const { groupId, measuredBytes, keys, bytes, term, range = '', bands = [] } of reports) {
     out.varint(groupId).varint(measuredBytes).varint(keys);
-    if (!isShort) out.varint(bytes).varint(term).latin1(range);
+    if (isShort) continue;
+    out.varint(bytes).varint(term).latin1(range).varint(bands.length);
+    for (const band of bands) out.varint(band.coldness).varint(band.keys).varint(band.bytes);
   }
   return out.finish();
 }
@@ -43,9 +56,22 @@ export function decodeUsageMessage(message: Buffer): readonly SlotUsageReport[] 
     const head = { groupId: input.varint(), measuredBytes: input.varint(), keys: input.varint() };
     reports.push(
       tag === USAGE_TAG
-        ? { ...head, bytes: input.varint(), term: input.varint(), range: input.latin1() }
+        ? {
+            ...head,
+            bytes: input.varint(),
+            term: input.varint(),
+            range: input.latin1(),
+            bands: decodeBands(input),
+          }
         : { ...head, bytes: head.measuredBytes, term: 0, range: undefined },
     );
   }
   return reports;
+}
+
+function decodeBands(input: ByteReader): readonly ColdnessBand[] {
+  const bands: ColdnessBand[] = [];
+  for (let left = input.varint(); left > 0; left--)
+    bands.push({ coldness: input.varint(), keys: input.varint(), bytes: input.varint() });
+  return bands;
 }

@@ -19,6 +19,7 @@ export const JOB_WEIGHTS = {
   'binlog-purge': 2,
   'file-deletion': 2,
   compaction: 2,
+  'access-history': 2,
   measurement: 1,
   scrub: 1,
   verify: 1,

@@ -23,6 +23,7 @@ export class MemoryTree {
   readonly scripts = new MemoryAccount('scripts', this.root);
   readonly scriptCache = new MemoryAccount('script-cache', this.root, SCRIPT_CACHE_BYTES_MAX);
   readonly vectorIndexes = new MemoryAccount('vector-indexes', this.root);
+  readonly accessHistory = new MemoryAccount('access-history', this.root);
   readonly retainedReplies = new MemoryAccount('retained-replies', this.root);
   readonly pubsubBacklog = new MemoryAccount('pubsub-backlog', this.root, PUBSUB_BACKLOG_BYTES_MAX);
 

@@ -122,6 +122,12 @@ export interface ScanPage {
   readonly next: ScanPosition | undefined;
 }
 
+export interface KeyAccess {
+  readonly idleMs: number;
+  /** Redis' logarithmic counter. Undefined unless the table has an LFU policy. */
+  readonly frequency: number | undefined;
+}
+
 export interface View {
   /** Returns the key's record, or undefined if the key does not exist or has expired. */
   get(key: Buffer): KeyRecord | undefined;
@@ -224,6 +230,14 @@ export interface View {
   internalNames(prefix: string): readonly string[];
   /** Returns the total value size of the internal records whose names start with the prefix. */
   internalBytes(prefix: string): number;
+  /** Whether the table has an access history (`slot/state/usage/access-history.ts`). */
+  readonly tracksUses?: boolean;
+  /** Records a use of the key, if it existed before this transaction. */
+  touch?(key: Buffer, isLogged: boolean): void;
+  /** The result can differ between replicas, so no write may depend on it. */
+  accessOf?(key: Buffer): KeyAccess | undefined;
+  /** Replaces the history of a key when this transaction's write to it is committed. */
+  restoreAccess?(key: Buffer, access: Partial<KeyAccess>): void;
   /** The result of the `task` that an earlier attempt of this read requested. */
   readonly taskResult?: unknown;
 }

@@ -44,6 +44,7 @@ import { emptyResidentState, loadResidentState, type ResidentState } from './poo
 import type { InlinePageLoader } from './pool/restarts.js';
 import { decodeRecord, isStringHead } from './record-codec.js';
 import { ScanIndex } from './scan/scan-index.js';
+import type { AccessHistory } from './usage/access-history.js';
 import type { SlotUsage } from './usage/slot-usage.js';
 import { Watches } from './watches.js';
 
@@ -95,6 +96,8 @@ export class SlotState {
   readonly options: StateOptions;
   /** Set on the leader if the table has a size limit. */
   usage: SlotUsage | undefined;
+  /** Set on every replica of such a table. */
+  accesses: AccessHistory | undefined;
 
   constructor(
     readonly engine: Engine,
@@ -186,9 +189,7 @@ export class SlotState {
     const cached = this.cachedRecords.get(name);
     if (cached === undefined) return this.cachedRecords.isKnownAbsent(name) ? 'absent' : undefined;
     cached.wasRecentlyUsed = true;
-    if (cached.record === undefined) return 'absent';
-    this.usage?.accesses?.onRead(name);
-    return cached;
+    return cached.record === undefined ? 'absent' : cached;
   }
 
   /**
@@ -226,6 +227,8 @@ export class SlotState {
     if (this.scanIndex.bytes > 0) this.scanIndex.onKeyChanged(cached, previous);
     this.ownership.splitKeyCounter?.onKeyChanged(previous, cached);
     this.usage?.onKeyChanged(previous, cached);
+    if (record === undefined) this.accesses?.onDeleted(name);
+    else this.accesses?.onWritten(name, previous?.record === undefined);
     this.order.writeSampler?.observe(name);
   }
 

@@ -18,6 +18,7 @@ import { fromKeyName, toKeyName } from '../model/key-encoding.js';
 import { containsKey, isBefore } from '../model/position.js';
 import {
   CrossSlotAccess,
+  type KeyAccess,
   type KeyRecord,
   PageFault,
   type PageNeed,
@@ -239,6 +240,23 @@ export abstract class BaseView implements View, PageReader {
 
   internalBytes(prefix: string): number {
     return this.state.internal.bytesWithPrefix(prefix);
+  }
+
+  get tracksUses(): boolean {
+    return this.state.accesses !== undefined;
+  }
+
+  touch(key: Buffer, isLogged: boolean): void {
+    const name = this.keyName(key);
+    if (typeof this.state.findHead(name) === 'object') this.state.accesses?.onUsed(name, key, isLogged);
+  }
+
+  accessOf(key: Buffer): KeyAccess | undefined {
+    return this.state.accesses?.get(this.keyName(key));
+  }
+
+  restoreAccess(key: Buffer, access: Partial<KeyAccess>): void {
+    if (!this.isDryRun) this.state.accesses?.restored.set(this.keyName(key), access);
   }
 
   get taskResult(): unknown {

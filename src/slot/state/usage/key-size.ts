@@ -13,6 +13,13 @@ const EXPIRY_BYTES = 8;
 /** The average content of a page, for values that were created before their size was recorded. */
 const TYPICAL_PAGE_BYTES = 700;
 
+export interface SweptKey {
+  readonly name: string;
+  readonly bytes: number;
+  /** The key's own expiry time, regardless of any that its fields have. */
+  readonly expireAtMs: number | undefined;
+}
+
 export function keySize(name: string, record: CompactRecord | undefined): number {
   if (record === undefined) return 0;
   const hasExpiry = typeof record !== 'string' && record.expireAtMs !== undefined;

@@ -11,14 +11,7 @@ import type { CachedRecord } from '../pool/cached-record.js';
 import { decodeKeyExpiry, decodeRecord, headRulesOutPages } from '../record-codec.js';
 import { readRecords } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
-import { keySize, storedKeySize } from './key-size.js';
-
-export interface SweptKey {
-  readonly name: string;
-  readonly bytes: number;
-  /** The key's own expiry time, regardless of any that its fields have. */
-  readonly expireAtMs: number | undefined;
-}
+import { keySize, type SweptKey, storedKeySize } from './key-size.js';
 
 export interface SweptBatch {
   readonly keys: readonly SweptKey[];

@@ -8,7 +8,7 @@ import { isBefore } from '../../model/position.js';
 import type { ScanPosition } from '../../model/txn.js';
 import type { CachedRecord } from '../pool/cached-record.js';
 import type { RecordOrder } from '../pool/record-order.js';
-import type { AccessSketch } from './access-sketch.js';
+import type { KeySample } from './key-sample.js';
 import { keySize } from './key-size.js';
 
 export class SlotUsage {
@@ -19,14 +19,15 @@ export class SlotUsage {
   unmeasuredFrom: ScanPosition | undefined;
   /** The size that the previous leader last reported, adjusted by the changes since. */
   inheritedBytes = 0;
-  /** Set if the table's eviction policy depends on accesses. */
-  accesses: AccessSketch | undefined;
   /** Above this size, the leader rejects the commands that may need more space. */
   rejectAboveBytes = Number.POSITIVE_INFINITY;
   /** From 0 to 1. It slows writes down while eviction cannot keep up (`slot/requests/write-throttle.ts`). */
   writePressure = 0;
 
-  constructor(private readonly order: RecordOrder) {
+  constructor(
+    private readonly order: RecordOrder,
+    readonly sample: KeySample,
+  ) {
     this.unmeasuredFrom = order.firstPosition;
   }
 
@@ -45,14 +46,16 @@ export class SlotUsage {
 
   onKeyChanged(before: CachedRecord | undefined, after: CachedRecord): void {
     const { name, record } = after;
-    if (record !== undefined) this.accesses?.onWrite(name);
+    const bytes = keySize(name, record);
     // Only a record that was loaded before the measurement began can lack its value.
     const oldBytes = before?.lacksValue ? this.bytes / Math.max(1, this.keys) : keySize(name, before?.record);
-    const growth = keySize(name, record) - Math.round(oldBytes);
+    const growth = bytes - Math.round(oldBytes);
     if (this.unmeasuredFrom !== undefined) {
       this.inheritedBytes += growth;
       if (!isBefore(this.order.positionOf(after), this.unmeasuredFrom)) return;
     }
+    if (before?.record !== undefined) this.sample.remove(name, ownExpiryOf(before));
+    if (record !== undefined) this.sample.add({ name, bytes, expireAtMs: ownExpiryOf(after) });
     this.keys += Number(record !== undefined) - Number(before?.record !== undefined);
     this.bytes = this.keys === 0 ? 0 : Math.max(0, this.bytes + growth);
   }
@@ -60,6 +63,11 @@ export class SlotUsage {
   onCleared(): void {
     this.bytes = 0;
     this.keys = 0;
+    this.sample.clear();
     this.unmeasuredFrom = undefined;
   }
+}
+
+function ownExpiryOf({ record }: CachedRecord): number | undefined {
+  return typeof record === 'object' ? record.expireAtMs : undefined;
 }
