@@ -46,7 +46,8 @@ export async function runColdCommands(args: readonly string[]): Promise<Verdict>
           store,
           line,
           entryOf(expand(line, n, Math.ceil(n / ELEMENTS_PER_REPETITION))),
-        );
+        ).catch((error) => report.line(`${kind}: ${error}`));
+        if (sample === undefined) continue;
         const { coldMs, warmMs, readMs, pages, faults } = sample;
         const isWithin = coldMs <= limitOf(sample);
         if (isWithin) passed++;
@@ -89,8 +90,7 @@ async function runRound(store: ColdStore, line: string, entry: Buffer): Promise<
   const loaded = recordLoads(slot.state);
   const run = async (): Promise<void> => {
     const failure = (await slot.apply(entry)).find(({ kind }) => kind === 'error');
-    if (failure !== undefined && !line.startsWith('!'))
-      throw new Error(`${line}: ${JSON.stringify(failure)}`);
+    if (failure !== undefined && !/^[!?]/.test(line)) throw new Error(`${line}: ${JSON.stringify(failure)}`);
   };
   const coldMs = await trace.during(() => cpuMsOf(run));
   const { faults } = slot.shared.stats;

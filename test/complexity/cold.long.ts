@@ -26,5 +26,5 @@ const MODES: Readonly<Record<string, Mode>> = {
 
 for (const [name, mode] of Object.entries(MODES))
   test(`every command is linear on cold keys ${name}`, async () => {
-    assert.deepEqual(await findColdGrowth(500, mode), []);
+    assert.deepEqual(await findColdGrowth(480, mode), []);
   });

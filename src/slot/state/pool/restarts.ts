@@ -20,6 +20,7 @@ const CHEAP_WORK_MAX = 256;
 const CHEAP_RESTARTS_MAX = 24;
 /** A fault that loads more pages than this per unit of work is worth a restart. */
 const INLINE_PAGES_PER_WORK = 2;
+const RESTARTS_BEFORE_READ_AHEAD = 4;
 const WORK_PER_PAGE_AHEAD = 8;
 const READ_AHEAD_PAGES_MIN = 32;
 /** The most that is read ahead for one command or cross-slot transaction. */
@@ -120,7 +121,7 @@ export class Restarts {
       loopMs - (this.startedAtMs ?? loopMs) - this.readMs,
       expectedWork * MS_PER_WORK,
     );
-    if (++this.count > CHEAP_RESTARTS_MAX && this.work > CHEAP_WORK_MAX && !this.isOutOfTime)
+    if (++this.count > RESTARTS_BEFORE_READ_AHEAD && this.work > CHEAP_WORK_MAX && !this.isOutOfTime)
       this.credit += Math.max(0, this.work / WORK_PER_PAGE_AHEAD - needs.length);
     this.readMsMax = Math.max(this.readMsMax, READ_MS_PER_COMPUTE_MS * computeMs);
     this.pageAccesses = 0;
