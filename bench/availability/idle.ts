@@ -30,6 +30,7 @@ export async function runIdle(args: readonly string[]): Promise<Verdict> {
     args: [...args],
     options: {
       slots: { type: 'string', default: '1024' },
+      ttl: { type: 'boolean', default: false },
       settle: { type: 'string', default: '30' },
       window: { type: 'string', default: '60' },
     },
@@ -37,6 +38,7 @@ export async function runIdle(args: readonly string[]): Promise<Verdict> {
   const cluster = await TalusCluster.start({ args: ['--slots', values.slots], readyMsMax: READY_MS_MAX });
   const idle = new Idle(cluster, Number(values.slots), Number(values.settle), Number(values.window));
   try {
+    if (values.ttl) await idle.writeExpiringKeys();
     return await idle.run();
   } finally {
     await cluster.stop();
@@ -70,6 +72,15 @@ class Idle {
     await this.restart(victim);
     await this.measureIdle('after the restart', NODES);
     return report.finish();
+  }
+
+  async writeExpiringKeys(): Promise<void> {
+    const client = await this.cluster.connect(1, FAILOVER_TIMEOUT_MS);
+    for (let slot = 0; slot < this.slots; slot++) {
+      const outcome = await client.call('SET', keyOfSlot(slot, this.slots, 'ttl'), 'x', 'EX', '86400');
+      if (outcome.kind !== 'ok') throw new Error(`SET: ${outcome.error}`);
+    }
+    client.close();
   }
 
   /** Memory is read at the end, so it includes whatever the settling period left behind. */

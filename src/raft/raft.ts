@@ -79,6 +79,10 @@ export class Raft implements RaftCore {
     };
   }
 
+  get leader(): MemberId {
+    return this.state.leader;
+  }
+
   /** The current role. Same as `status.role`, but without building the entire status. */
   get kind(): RaftStatus['role'] {
     return this.role.kind;

@@ -19,7 +19,7 @@
  * immediately, because waiting for the next event loop iteration would cost more than the work itself.
  *
  * Only slots with pending timers are checked on every tick. Quiesced slots, of which there may be a thousand,
- * are ticked occasionally to check for expired keys.
+ * are ticked when their next key is about to expire.
  */
 
 import { type Env, LOOP_BUDGET_MS, type Timer } from '../runtime/env.js';
@@ -31,8 +31,9 @@ import type { SlotScheduler } from './slot-deps.js';
 
 /** Interval between ticks of quiesced slots. */
 const QUIESCED_TICK_MS = 250;
-/** Interval between ticks of quiesced slots that are not known to have expiring keys. */
-const IDLE_TICK_MS = 1000;
+/** A clock step wakes no slot, so all slots are ticked occasionally, at a cost that is independent of their number. */
+const IDLE_TICK_MS_MIN = 1000;
+const IDLE_TICK_MS_PER_SLOT = 20;
 
 /**
  * A tick that is this late means that the event loop was blocked, and that messages sent by peers in the
@@ -199,7 +200,8 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   private tickQuiesced(nowMs: number): void {
     this.nextQuiescedTickMs = nowMs + QUIESCED_TICK_MS;
     const tickAll = nowMs >= this.nextIdleTickMs;
-    if (tickAll) this.nextIdleTickMs = nowMs + IDLE_TICK_MS;
+    if (tickAll)
+      this.nextIdleTickMs = nowMs + Math.max(IDLE_TICK_MS_MIN, this.slots.size * IDLE_TICK_MS_PER_SLOT);
     for (const slot of this.slots)
       if ((tickAll || nowMs >= slot.tickDueMs) && !this.awake.has(slot)) slot.tick(nowMs);
   }

@@ -112,7 +112,7 @@ export class Slot<R>
   /** This slot's state in the storage engine, as of the latest complete checkpoint. */
   stored: StoredState | undefined;
   /**
-   * The time at which the slot next needs a tick, or Infinity if it is quiesced. This lets the scheduler skip
+   * The time at which the slot next needs a tick, or Infinity if it needs none. This lets the scheduler skip
    * the many slots that are only waiting for their next heartbeat.
    */
   tickDueMs = 0;
@@ -172,7 +172,7 @@ export class Slot<R>
   }
 
   get leaderNodeId(): number {
-    return nodeIdOf(this.raft.status.leader);
+    return nodeIdOf(this.raft.leader);
   }
 
   get isLeader(): boolean {
@@ -223,6 +223,7 @@ export class Slot<R>
     acks.expire(nowMs);
     activeExpiry.checkExpired();
     if (isRaftDue) this.wake();
+    else if (this.isQuiesced) this.tickDueMs = nowMs + activeExpiry.idleMs;
   }
 
   /**

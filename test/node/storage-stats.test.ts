@@ -15,7 +15,7 @@ test('an activity report has the current sizes, and the counters since the previ
   const stats = { ...emptyPoolStats(), keysFound: 10, keysFaulted: 4, writeDelayMs: 20.4 };
   const node = {
     engine: { stats: () => ({ ...EMPTY_ENGINE_STATS, valueLogBytes: 500 }) },
-    binlog: { sizeBytes: 70 },
+    binlog: { stats: { entries: 0 }, sizeBytes: 70 },
     checkpointer: { writeStalls: 2, highestWritePressure: 0.25 },
     replicas: { stats },
   };

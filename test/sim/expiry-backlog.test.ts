@@ -75,3 +75,21 @@ for (const by of [undefined, 'range'] as const)
       assert.ok(pages < 1000, `${pages} pages were read`);
       assert.deepEqual(await cluster.execute('DEL stays', 'RANDOMKEY', 'SET later v'), [1, null, 'OK']);
     }));
+
+const QUIESCING = {
+  node: { ...node, slot: { ...node.slot, raft: { ...node.slot.raft, quiesceAfterMs: 100 } } },
+};
+
+test('a quiesced slot is not polled for a distant expiry, and still removes a key that expires sooner', () =>
+  withClocks(QUIESCING, async (cluster) => {
+    await cluster.execute('SET distant v EX 86400');
+    await cluster.advance(2000);
+    const leader = cluster.leader.node!;
+    const slot = leader.replicas.get(cluster.sim.groupIds()[0]!)!;
+    assert.ok(slot.isQuiesced && slot.tickDueMs > leader.monotonicMs() + 3_600_000);
+    await cluster.execute('SET soon v PX 3000');
+    await cluster.advance(2000);
+    assert.ok(slot.isQuiesced && slot.tickDueMs < leader.monotonicMs() + 1000);
+    await cluster.advance(1500);
+    assert.equal(slot.state.keys, 1);
+  }));

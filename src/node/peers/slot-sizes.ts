@@ -17,6 +17,8 @@ const MEASURE_INTERVAL_MS = 30_000;
  * quickly or need another split.
  */
 const FIRST_MEASURE_DELAY_MS = 1000;
+/** Only a compaction changes the size of a slot without writes, so a round measures at most this many of them. */
+const IDLE_SLOTS_PER_ROUND = 128;
 /** Sizes are rounded to a multiple of this. */
 const ROUNDING_BYTES = 64 * 1024;
 
@@ -29,7 +31,11 @@ export interface SlotSize {
 const NOT_MEASURED: SlotSize = {};
 
 export class SlotSizes {
-  private readonly sizes = new WeakMap<NodeSlot, SlotSize & { readonly stateId: number }>();
+  private readonly sizes = new WeakMap<
+    NodeSlot,
+    SlotSize & { stateId: number; stored: NodeSlot['stored'] }
+  >();
+  private round = 0;
   private timer: Timer | undefined;
   private earlyTimer: Timer | undefined;
 
@@ -42,7 +48,7 @@ export class SlotSizes {
 
   start(): void {
     this.timer = this.env.after(MEASURE_INTERVAL_MS, () => {
-      void this.measure([...this.replicas.all]).finally(() => {
+      void this.measure(this.nextRound()).finally(() => {
         if (this.timer !== undefined) this.start();
       });
     });
@@ -70,6 +76,18 @@ export class SlotSizes {
     return size?.stateId === slot.state.stateId ? size : undefined;
   }
 
+  private nextRound(): NodeSlot[] {
+    const slots = [...this.replicas.all];
+    const rounds = Math.ceil(slots.length / IDLE_SLOTS_PER_ROUND);
+    const turn = this.round++ % rounds;
+    return slots.filter(
+      (slot, at) =>
+        at % rounds === turn ||
+        this.cachedSize(slot) === undefined ||
+        this.sizes.get(slot)!.stored !== slot.stored,
+    );
+  }
+
   private measureSoon(): void {
     this.earlyTimer ??= this.env.after(FIRST_MEASURE_DELAY_MS, () => {
       const isNew = (slot: NodeSlot): boolean =>
@@ -86,7 +104,7 @@ export class SlotSizes {
       if (this.timer === undefined) return;
       const { stateId } = slot.state;
       try {
-        this.sizes.set(slot, { stateId, ...(await this.measureSlot(slot)) });
+        this.sizes.set(slot, { stateId, stored: slot.stored, ...(await this.measureSlot(slot)) });
         this.onMeasured(slot);
       } catch (error) {
         // Do not warn during shutdown, when the engine is closed and sizes are no longer needed.

@@ -4,13 +4,15 @@
  * change.
  *
  * The Raft scheduler knows which replicas are awake. In addition, `node/replicas/replicas.ts` marks a replica
- * as active when its group changes in the topology. Every `FULL_SCAN_INTERVAL_MS` the loop gets all replicas,
+ * as active when its group changes in the topology. Occasionally the loop gets all replicas,
  * so it also sees changes that woke none of them.
  */
 import type { Env } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
 
-const FULL_SCAN_INTERVAL_MS = 5000;
+/** The interval between full scans grows with the number of replicas, so that their cost per second does not. */
+const FULL_SCAN_MS_MIN = 5000;
+const FULL_SCAN_MS_PER_REPLICA = 20;
 
 export interface ReplicaSource {
   all(): Iterable<NodeSlot>;
@@ -39,8 +41,9 @@ export class RecentlyActiveReplicas {
     this.marked = new Set();
     const nowMs = this.env.monotonicMs();
     if (nowMs >= this.fullScanDueMs) {
-      this.fullScanDueMs = nowMs + FULL_SCAN_INTERVAL_MS;
-      return [...source.all()];
+      const all = [...source.all()];
+      this.fullScanDueMs = nowMs + Math.max(FULL_SCAN_MS_MIN, all.length * FULL_SCAN_MS_PER_REPLICA);
+      return all;
     }
     for (const slot of source.awake()) marked.add(slot);
     return [...marked].filter((slot) => source.isOpen(slot));

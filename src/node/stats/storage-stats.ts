@@ -7,7 +7,7 @@ import { EMPTY_ENGINE_STATS, type Engine, type EngineStats } from '../../storage
 /** The components of a node that have storage statistics. */
 export interface StorageSource {
   readonly engine: Pick<Engine, 'stats'>;
-  readonly binlog: { readonly sizeBytes: number };
+  readonly binlog: { readonly sizeBytes: number; readonly stats: { readonly entries: number } };
   readonly checkpointer: Pick<Checkpointer, 'writeStalls' | 'highestWritePressure'>;
   readonly replicas: { readonly stats: PoolStats };
 }
@@ -29,14 +29,22 @@ export function poolHitRate(stats: PoolStats): number {
   return Math.max(0, 1 - stats.keysFaulted / Math.max(1, keysRead(stats)));
 }
 
+/** Reading the write pressure visits every slot. Without pressure and writes, it is reused for this many reports. */
+const IDLE_PRESSURE_REPORTS = 30;
+
 /** Produces the storage part of the node's activity reports, in which counters are deltas. */
 export class StorageActivityReader {
   private reported = { keysRead: 0, keysFaulted: 0, writeDelayMs: 0, writeStalls: 0 };
+  private pressure = { value: 0, entries: -1, reports: 0 };
 
   take(node: StorageSource): StorageActivity {
     const { reported } = this;
     const { stats } = node.replicas;
-    const { writeStalls, highestWritePressure } = node.checkpointer;
+    const { writeStalls } = node.checkpointer;
+    const { entries } = node.binlog.stats;
+    const { pressure } = this;
+    if (pressure.value > 0 || pressure.entries !== entries || ++pressure.reports >= IDLE_PRESSURE_REPORTS)
+      this.pressure = { value: node.checkpointer.highestWritePressure, entries, reports: 0 };
     const writeDelayMs = Math.round(stats.writeDelayMs);
     this.reported = { keysRead: keysRead(stats), keysFaulted: stats.keysFaulted, writeDelayMs, writeStalls };
     const { tableBytes, level0Files, compactionDebtBytes, valueLogBytes, garbageBytes, collectedBytes } =
@@ -45,7 +53,7 @@ export class StorageActivityReader {
       ...{ tableBytes, level0Files, compactionDebtBytes, valueLogBytes, collectedBytes },
       garbageBytes: Math.round(garbageBytes),
       binlogBytes: node.binlog.sizeBytes,
-      writePressurePerMille: Math.round(highestWritePressure * 1000),
+      writePressurePerMille: Math.round(this.pressure.value * 1000),
       keysRead: keysRead(stats) - reported.keysRead,
       keysFaulted: stats.keysFaulted - reported.keysFaulted,
       writeDelayMs: writeDelayMs - reported.writeDelayMs,

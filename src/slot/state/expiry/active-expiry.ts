@@ -92,6 +92,11 @@ export class ActiveExpiry {
     return this.deps.isLeader && mayExpire;
   }
 
+  /** How long `checkExpired` can wait if the slot does not change. The margin covers the slewing of slot time. */
+  get idleMs(): number {
+    return this.isActive ? (this.expiry.nextMs - this.clock.nowMs()) / 2 : Number.POSITIVE_INFINITY;
+  }
+
   /** Requests an entry if keys have expired and no other entry will advance slot time. */
   checkExpired(): void {
     if (!this.isEnabled) return;
