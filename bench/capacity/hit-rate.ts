@@ -15,6 +15,7 @@ import { groupBy } from '../../src/util/group-by.js';
 import { runCli } from '../../testkit/in-process-cli.js';
 import { findServer, RealRedis } from '../../testkit/redis-server.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
+import { within } from '../../testkit/wait.js';
 import { parseArgs } from '../arguments.js';
 import { Report, type Verdict } from '../report.js';
 import { startTable } from '../results.js';
@@ -151,6 +152,8 @@ async function compare(cluster: TalusCluster, trials: readonly Trial[], report: 
   const before = await Promise.all(trials.map((trial) => trial.run(MEASURED_BATCHES)));
   report.atLeast('slots that fail over', await cluster.metric(1, 'talus_slots_led'), trials.length, 'slots');
   await cluster.kill('node-1');
+  for (const { talus } of trials)
+    await within('all slots have leaders', () => talus.dbsize().then(Boolean, () => false));
   const after = await Promise.all(trials.map((trial) => trial.run(MEASURED_BATCHES)));
   const addRow = startTable(report, {
     name: 'hit-rate',

@@ -22,6 +22,8 @@ import { sumOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
 
 const KEYS_PER_STEP = 500;
+/** Slots take turns, and on a busy node a step mostly waits for its read, so longer steps evict faster. */
+const KEYS_PER_STEP_IN_DEBT = 2000;
 /** A step that needs few victims reads only this many keys for each. */
 const KEYS_PER_VICTIM = 10;
 /** Limits the size of a log entry if the keys have long names. */
@@ -156,7 +158,8 @@ export class SlotEvictor {
     const { sample } = this.usage;
     for (let passed = 0; this.shouldSweep && passed <= slot.state.keys; ) {
       const wanted = Math.max(1, (this.bytesToEvict * this.usage.keys) / Math.max(1, this.usage.bytes));
-      const count = Math.min(KEYS_PER_STEP, Math.ceil(wanted * KEYS_PER_VICTIM) + passed);
+      const countMax = this.debt >= 1 ? KEYS_PER_STEP_IN_DEBT : KEYS_PER_STEP;
+const count = Math.min(countMax, Math.ceil(wanted * KEYS_PER_VICTIM) + passed);
       passed += count;
       let victims: readonly SweptKey[] = [];
       await sweepKeys(slot.state, this.hand, count, ({ keys, next }) => {
