@@ -79,7 +79,7 @@ async function measureTalus(
     'limit',
     'default',
     '--size',
-    `${plan.limitBytes}`,
+    `${Math.round(plan.limitBytes / 1024)}kb`,
     '--policy',
     'allkeys-lru',
   );

@@ -159,7 +159,7 @@ export class SlotEvictor {
     for (let passed = 0; this.shouldSweep && passed <= slot.state.keys; ) {
       const wanted = Math.max(1, (this.bytesToEvict * this.usage.keys) / Math.max(1, this.usage.bytes));
       const countMax = this.debt >= 1 ? KEYS_PER_STEP_IN_DEBT : KEYS_PER_STEP;
-const count = Math.min(countMax, Math.ceil(wanted * KEYS_PER_VICTIM) + passed);
+      const count = Math.min(countMax, Math.ceil(wanted * KEYS_PER_VICTIM) + passed);
       passed += count;
       let victims: readonly SweptKey[] = [];
       await sweepKeys(slot.state, this.hand, count, ({ keys, next }) => {
