@@ -160,14 +160,14 @@ async function compare(cluster: TalusCluster, trials: readonly Trial[], report: 
     notes: [
       `Room for ${CAPACITY} of ${KEYS} keys, and ${MEASURED_BATCHES * BATCH} reads per figure. Each cell is Talus / Redis.`,
     ],
-    columns: ['Layout', 'Policy', 'Hit rate, %', 'Keys', 'Hit rate after the failover, %', 'Keys'],
+    columns: ['Layout and policy', 'Hit rate, %', 'Keys', 'Hit rate after the failover, %', 'Keys'],
   });
   const cells = (pair: readonly Result[]): string[] => [
     pair.map(({ hitPercent }) => hitPercent.toFixed(1)).join(' / '),
     pair.map(({ meanKeys }) => meanKeys.toFixed(0)).join(' / '),
   ];
   for (const [at, { layout, policy }] of trials.entries())
-    addRow([layout.title, policy, ...cells(before[at]!), ...cells(after[at]!)]);
+    addRow([`${layout.title}, ${policy}`, ...cells(before[at]!), ...cells(after[at]!)]);
   const gaps = [...before, ...after].map(([talus, redis]) => Math.abs(talus.hitPercent - redis.hitPercent));
   report.below('largest difference in the hit rate', Math.max(...gaps), POINTS_MAX, 'points');
 }

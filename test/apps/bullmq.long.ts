@@ -34,7 +34,8 @@ test('queues are cleaned while the table is full', async (context) => {
     );
     await Promise.all(queues.map((queue) => queue.close()));
   });
-  for (const queue of queues) for (let number = 0; number < 10; number++) await queue.add('send', { number }, { delay: 1e6 });
+  for (const queue of queues)
+    for (let number = 0; number < 10; number++) await queue.add('send', { number }, { delay: 1e6 });
   await client.query('CONFIG', 'SET', 'maxmemory', '1');
   for (const queue of queues) {
     await within('the table is full', () =>
@@ -44,7 +45,7 @@ test('queues are cleaned while the table is full', async (context) => {
       ),
     );
     // Cleaning waiting jobs starts with LSET, which Redis rejects too.
-assert.equal((await queue.clean(0, 1000, 'delayed')).length, 10);
+    assert.equal((await queue.clean(0, 1000, 'delayed')).length, 10);
     assert.equal(await queue.getDelayedCount(), 0);
   }
 });

@@ -30,7 +30,7 @@ const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', str
   indexes: 'SEARCH SKIP_INITIAL_SCAN TXN_DROPS_INDEXES',
   hash: 'UNCHANGED_HASH_WRITES',
   'async tables': 'TERM_QUERY',
-  'size limits': 'TABLE_LIMITS MEASURED_USAGE SetTableLimit',
+  'size limits': 'TABLE_LIMITS MEASURED_USAGE ACCESS_HISTORY SetTableLimit',
   acl: 'USERS',
   split: 'SPLITS EXPECTED_RANGE RANGE_CHECK TABLE_CHANGES SplitSlot',
   merge: 'MergeSlot',
@@ -47,6 +47,7 @@ const EXCLUDED_FEATURES = {
   'consist of the splits, merges and moves above':
     'SetTableSlots UpdateTable DrainNode DrainMachine ActivateNode Rebalance ReplaceNode RemoveNode CancelOperation',
   'act only on a table that is closed to clients': 'TABLE_RESTORE',
+  'matter only to a table that rejects writes, or to the choice of keys to evict': 'CALL_FLAGS',
   'may lose data by design': 'UNSAFE_RECOVERY RecoverSlot',
   'belong to Pub/Sub': 'PUBSUB MESSAGE_TAKEOVER MESSAGE_BACKLOG INVALIDATION_TABLE',
   'manage credentials': 'CA_ROTATION SHARED_PASSWORD ShareDefaultPassword SetTablePassword DropUser',
