@@ -15,6 +15,8 @@ import { quantile, Report, type Verdict } from '../report.js';
 const SETTINGS = nodeConfigSchema.parse({});
 /** A command with a list of elements, or a loop in a script, uses one in this many. */
 const ELEMENTS_PER_REPETITION = 50;
+/** A few commands refuse keys of this size. The time until they do so is measured. */
+const TOO_LARGE = /memory for LCS|cannot be read in field order|the value is larger than/;
 const BATCH_ROWS = 256;
 /** Short cases are repeated for about this long. */
 const CASE_MS = 100;
@@ -90,7 +92,8 @@ async function runRound(store: ColdStore, line: string, entry: Buffer): Promise<
   const loaded = recordLoads(slot.state);
   const run = async (): Promise<void> => {
     const failure = (await slot.apply(entry)).find(({ kind }) => kind === 'error');
-    if (failure !== undefined && !/^[!?]/.test(line)) throw new Error(`${line}: ${JSON.stringify(failure)}`);
+    if (failure !== undefined && !line.startsWith('!') && !TOO_LARGE.test(JSON.stringify(failure)))
+      throw new Error(`${line}: ${JSON.stringify(failure)}`);
   };
   const coldMs = await trace.during(() => cpuMsOf(run));
   const { faults } = slot.shared.stats;

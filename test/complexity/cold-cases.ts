@@ -12,10 +12,7 @@ const SCRIPT = "return #redis.call('hkeys',KEYS[1])";
 const SHA = createHash('sha1').update(SCRIPT).digest('hex');
 const LIBRARY = `#!lua name=l\\nredis.register_function{function_name='f',flags={'no-writes'},callback=function(KEYS) ${SCRIPT} end}`;
 
-/**
- * `R` is the number of repetitions, and a backtick is a double quote. A leading `!` expects an error reply, and
- * `?` allows one at the sizes of the benchmark.
- */
+/** `R` is the number of repetitions, and a backtick is a double quote. A leading `!` expects an error reply. */
 const ADDITIONS: Readonly<Record<string, { readonly fill?: string; readonly calls: string }>> = {
   string: {
     calls: `
@@ -25,7 +22,7 @@ const ADDITIONS: Readonly<Record<string, { readonly fill?: string; readonly call
       ! decrby K 2
       ! incrbyfloat K 2
       ! increx K
-      ? lcs K T len
+      lcs K T len
       mset K v S v
       msetnx K v S v
       msetex 2 K v S v ex 100
@@ -117,7 +114,7 @@ export const COLD_KINDS = Object.entries(ADDITIONS).map(([kind, { fill, calls }]
 
 /** Expands a line for keys of `n` elements. */
 export function expand(line: string, n: number, repetitions = n): Commands {
-  const text = line.replace(/^[!?] /, '').replace(/\bR\b/g, String(repetitions));
+  const text = line.replace(/^! /, '').replace(/\bR\b/g, String(repetitions));
   return parseCommands(text, line.includes('<') ? repetitions : n).map((args) =>
     args.map((arg) => Buffer.from(arg.replaceAll('`', '"'))),
   );
