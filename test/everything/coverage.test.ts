@@ -48,6 +48,8 @@ const EXCLUDED_FEATURES = {
     'SetTableSlots UpdateTable DrainNode DrainMachine ActivateNode Rebalance ReplaceNode RemoveNode CancelOperation',
   'act only on a table that is closed to clients': 'TABLE_RESTORE',
   'matter only to a table that rejects writes, or to the choice of keys to evict': 'CALL_FLAGS',
+  'need large collections, and are tested in test/slot/collection-size.test.ts':
+    'MEASURED_TRIMS MEMBER_REBUILD',
   'may lose data by design': 'UNSAFE_RECOVERY RecoverSlot',
   'belong to Pub/Sub': 'PUBSUB MESSAGE_TAKEOVER MESSAGE_BACKLOG INVALIDATION_TABLE',
   'manage credentials': 'CA_ROTATION SHARED_PASSWORD ShareDefaultPassword SetTablePassword DropUser',

@@ -30,6 +30,7 @@ function stubSlot(groupId: number): Slot<string> {
     status: { term: 1, configuration: CONFIGURATION },
     isLeader: true,
     stored: { stateId: groupId, meta },
+    logRetention: new LogRetention(100, () => 1),
     reportSnapshot: () => {},
     state: { ownership: {} },
   } as unknown as Slot<string>;

@@ -2,9 +2,11 @@
  * Tests /readyz as a load balancer sees it. A node is not ready while it would reject every command, and
  * stays ready during elections.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
 import { Readiness, type ReadinessDeps } from '../../src/node/replicas/readiness.js';
 import { LeaderCache } from '../../src/node/routing/leader-cache.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
@@ -40,11 +42,12 @@ function createHarness(members: readonly number[]) {
       },
     ],
   };
+  const replica = { descriptor: { memberId: 1 } } as NodeSlot;
   const host = {
     stopping: false,
     nodeId: 1,
     placement: { sessionError: '' },
-    replicas: { get: () => undefined },
+    replicas: { get: () => (members.includes(1) ? replica : undefined) },
     leaders,
     settings: { router: { noLeaderTimeoutMs: NO_LEADER_MS } },
     view: new TopologyView(topology),
@@ -91,6 +94,20 @@ test('a node stays ready during an election or with one leaderless slot, but not
   assert.equal(reasons(), '2 slots have no leader known to this node');
   leaders.update(2, { nodeId: 3, term: 3 });
   assert.equal(reasons(), '');
+});
+
+test('a node whose replicas are all quarantined asks other nodes for a leader', async () => {
+  const { clock, host, leaders, queriedGroups, reasons } = createHarness([1, 2, 3]);
+  for (const groupId of [1, 2]) leaders.update(groupId, { nodeId: 2, term: 1 });
+  assert.equal(reasons(), '');
+  for (const groupId of [1, 2]) leaders.update(groupId, { nodeId: 0, term: 2 });
+  reasons();
+  await clock.pass(1);
+  assert.equal(queriedGroups.length, 0);
+  host.replicas.get = () => undefined;
+  reasons();
+  await clock.pass(1);
+  assert.ok(queriedGroups.length > 0);
 });
 
 test('a slot without a quorum does not keep a starting node unready forever', async () => {

@@ -2,11 +2,13 @@
  * Tests of the replica consistency check, in simulated clusters whose rows are corrupted on purpose. Random
  * runs fail on any mismatch (`sim-cluster.ts`).
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NEW_PASS } from '../../src/cluster/consistency.js';
 import { CONSISTENCY_CHECK_LEVEL } from '../../src/cluster/features.js';
 import type { VerifySettings } from '../../src/node/config/settings.js';
+import { decodeCheckMessage } from '../../src/node/consistency/messages.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { Verification, type VerificationDeps } from '../../src/pm/consistency/verification.js';
@@ -210,11 +212,12 @@ test('a mismatch without a majority is resolved even if the election overtakes t
     assert.equal(checker.mismatches[0]?.hasMajority, false);
     absent!.boot();
     await sim.wait('equal logs', WAIT_MS, () => absent!.node !== undefined && sim.hasConverged());
-    const receiver = checker as unknown as { handle(from: number, message: { kind: string }): void };
-    const handle = receiver.handle.bind(checker);
+    const handle = checker.onMessage.bind(checker);
     const delayed: (() => void)[] = [];
-    receiver.handle = (from, message) =>
-      message.kind === 'finding' ? void delayed.push(() => handle(from, message)) : handle(from, message);
+    checker.onMessage = (from, bytes) =>
+      decodeCheckMessage(bytes).kind === 'finding'
+        ? void delayed.push(() => handle(from, bytes))
+        : handle(from, bytes);
     const { term } = slotOn(witness!).raft;
     const request = { groupId: slotOn(victim).descriptor.groupId, keysOf: '0-16383', pass: NEW_PASS };
     await settle(sim, victim.node!.checker.continuePass(request));

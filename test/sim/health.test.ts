@@ -61,6 +61,8 @@ test('every one-way or single-port failure is reported correctly, and so is the 
 test('a follower that acknowledges heartbeats but receives no entries is lagging until it has caught up', async (context) => {
   const cluster = await FirewalledCluster.start({ balanceLeaders: false });
   context.after(() => cluster.stop());
+  for (const nodeId of [2, 3])
+    for (const slot of cluster.node(nodeId).replicas.all) if (slot.isLeader) slot.transferLeadershipTo(1);
   for (let second = 0; second < 12; second++) {
     await run(cluster, 1, 1);
     assertSignalsMatchNetwork([], await cluster.signals());

@@ -11,6 +11,8 @@ import { Totals } from './totals.js';
 
 /** seeds.long.ts runs many more. */
 const SEEDS = 27;
+/** Any change of timing shifts the rare events to other seeds, so further seeds run until all have occurred. */
+const SEEDS_MAX = 150;
 /** Nondeterminism shows up in many seeds, so a sample is enough. `npm run sim` runs every seed twice. */
 const TWICE_EVERY = 10;
 
@@ -61,22 +63,20 @@ const REQUIRED_COUNTERS = [
 test(`${SEEDS} random runs satisfy all invariants, and repeated runs are deterministic`, async () => {
   const totals = new Totals(coverageMinimums('short'));
   const failures: string[] = [];
+  const missing = () => REQUIRED_COUNTERS.filter((what) => !totals.counters.has(what));
   await runBatch({
-    jobs: createJobs(1, SEEDS, { form: 'short' }, TWICE_EVERY),
+    jobs: createJobs(1, SEEDS_MAX, { form: 'short' }, TWICE_EVERY),
     // Other test files use the other cores, and each worker would have to JIT-compile the program again.
     workers: 1,
     onReport: (report) => {
       totals.add(report);
       if (report.kind === 'failed') failures.push(`seed ${report.seed}: ${report.message}`);
-      return false;
+      return report.seed >= SEEDS && missing().length === 0;
     },
   });
   assert.deepEqual(failures, []);
   assert.deepEqual(totals.coverageGaps(), []);
-  assert.deepEqual(
-    REQUIRED_COUNTERS.filter((what) => !totals.counters.has(what)),
-    [],
-  );
+  assert.deepEqual(missing(), []);
 });
 
 test('draining microtasks synchronously gives the same trace as one event loop iteration per event', async () => {

@@ -70,7 +70,7 @@ export class ConsistencyChecker {
   }
 
   start(): void {
-    void this.history.load().then(() => this.schedule.start());
+    void this.history.load().then(() => this.schedule.scheduleScan());
   }
 
   close(): Promise<void> {

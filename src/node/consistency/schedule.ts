@@ -40,7 +40,8 @@ export class Schedule {
     this.job = new RecurringJob(deps.env, spec, (job) => this.checkDueSlots(job), deps.fatal);
   }
 
-  start(): void {
+  /** Rests in proportion to the work since the last call, and then looks for due slots. */
+  scheduleScan(): void {
     const { intervalMs } = this.deps.node.settings.verify;
     const scanMs = Math.min(SCAN_MS_MAX, Math.max(SCAN_MS_MIN, intervalMs / SCANS_PER_INTERVAL));
     this.job.wakeAfter(
@@ -69,7 +70,7 @@ export class Schedule {
     due.sort((a, b) => this.dueMs(a) - this.dueMs(b));
     job.total = due.reduce((keys, { state }) => keys + state.keys, 0);
     for (const slot of due) if (this.isDue(slot)) await this.check(slot, job);
-    this.start();
+    this.scheduleScan();
   }
 
   private async check(slot: NodeSlot, job: Job): Promise<void> {

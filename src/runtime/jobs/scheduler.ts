@@ -11,8 +11,8 @@ import { type JobClock, JobQueue, RECHECK_MS } from './job-queue.js';
 const UTILIZATION_TARGET = 0.5;
 /** The fraction of the time that jobs get however busy the node is. */
 const SHARE_MIN = 0.1;
-/** A node with fewer requests, such as those of a monitoring agent, counts as idle. */
-const IDLE_REQUESTS_PER_MS = 0.05;
+/** A node with fewer calls of `onClientWork`, as from a monitoring agent, counts as idle. */
+const IDLE_REQUESTS_PER_MS = 0.1;
 
 export interface JobStatus {
   readonly kind: JobKind;
@@ -45,7 +45,7 @@ export class JobScheduler {
     return Math.min(1, pressure);
   }
 
-  /** Must be called for the requests and log entries that the node handles on behalf of clients. */
+  /** Called when the node receives a client's command and when it executes one. A local command counts twice. */
   onClientWork(): void {
     this.requests++;
   }
