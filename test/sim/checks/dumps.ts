@@ -47,6 +47,8 @@ async function checkpointAll(machine: SimMachine): Promise<void> {
   // A checkpoint that was already frozen before this call may not include the latest changes.
   for (let round = 0; round < GARBAGE_ROUNDS_MAX; round++) {
     await checkpointer.runRound();
+    // The jobs pause between their steps, whereas a round without dirty data takes no time.
+    await Promise.all([checkpointer.space.stateJob.finished, checkpointer.space.pageJob.finished]);
     const garbage = await read(machine.engine, nodeAreaRange('garbage'));
     const reclaiming = [...machine.node!.replicas.all].some(({ state }) => state.pages.mayHaveGarbage);
     if (garbage.length === 0 && !reclaiming) return;
