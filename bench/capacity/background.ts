@@ -104,13 +104,20 @@ class Bench {
     await sleep(expireAtMs - Date.now() - 2000);
     const warmUp = this.load('50/50', 8);
     await sleep(1000);
-    const backup = this.cluster.talus('backup', join(this.cluster.dataDir, 'backup'), '--tables', 'default');
+    const { dataDir } = this.cluster;
+    const backup = this.cluster.talus(
+      'backup',
+      join(dataDir, 'backup'),
+      '--tables=default',
+      `--cluster-token-file=${join(dataDir, 'cluster-token')}`,
+    );
     await Promise.all([warmUp, this.startWork()]);
     this.report.line(`jobs before the loads: ${await this.pendingKinds()}`);
     await this.turns(pending);
     this.report.line(`jobs after the loads: ${await this.pendingKinds()}`);
     await this.setCheck(false);
-    this.report.check('the backup succeeded', (await backup).code === 0);
+    const { code, stderr } = await backup;
+    this.report.check(`the backup succeeded${code === 0 ? '' : `: ${stderr}`}`, code === 0);
     await this.drain();
     await this.turns(quiet);
     for (const mix of MIXES) {

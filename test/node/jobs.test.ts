@@ -15,7 +15,7 @@ class Loop {
   constructor(public load: number) {
     every(this.env, 10, () => {
       this.busyMs += 10 * this.load;
-      if (this.load > 0) this.env.jobs.onClientWork();
+      for (let request = 0; request < 10 * this.load; request++) this.env.jobs.onClientWork();
     });
   }
 
@@ -52,7 +52,7 @@ test('a job gets the time that clients leave, and is never starved', async () =>
   loop.load = 0.2;
   await loop.assertShares(0.3);
   loop.load = 1;
-  await loop.assertShares(0.1);
+  await loop.assertShares(0.05);
   loop.load = 0;
   await loop.assertShares(1);
 });
@@ -60,14 +60,23 @@ test('a job gets the time that clients leave, and is never starved', async () =>
 test('kinds divide the share by weight, however many jobs they have', async () => {
   const loop = new Loop(1);
   for (const kind of ['verify', 'backup', 'backup'] as const) void loop.start({ kind });
-  await loop.assertShares(0.02, 0.04, 0.04);
+  await loop.assertShares(0.01, 0.02, 0.02);
+});
+
+test('urgent jobs get a fifth of the time together, however many kinds there are', async () => {
+  const loop = new Loop(1);
+  void loop.start({ kind: 'split', urgentAfterMs: 1000 });
+  await loop.assertShares(0.2);
+  for (const kind of ['backup', 'indexing', 'expiry'] as const)
+    void loop.start({ kind, urgentAfterMs: 1000 });
+  await loop.assertShares(0.05, 0.05, 0.05, 0.05);
 });
 
 test('debt raises the share, and then slows writes down', async () => {
   const loop = new Loop(1);
   let debt = 0.5;
   void loop.start({ kind: 'page-gc', debt: () => debt });
-  await loop.assertShares(0.225);
+  await loop.assertShares(0.175);
   assert.equal(loop.env.jobs.writePressure, 0);
   debt = 1.5;
   await loop.assertShares(1);
@@ -95,14 +104,14 @@ test('a job that waits, or whose step hangs, does not hold up the others', async
   void loop.env.jobs.run({ kind: 'snapshot' }, (job) => job.wait(never));
   void loop.env.jobs.run({ kind: 'verify' }, () => never);
   void loop.start({ kind: 'verify' });
-  await loop.assertShares(0, 0, 0.1);
+  await loop.assertShares(0, 0, 0.05);
 });
 
 test('a job ends when it is no longer needed or fails', async () => {
   const loop = new Loop(1);
   let isLeader = true;
   const result = loop.start({ kind: 'indexing', isNeeded: () => isLeader });
-  await loop.assertShares(0.1);
+  await loop.assertShares(0.05);
   isLeader = false;
   assert.equal(await loop.clock.settle(result), undefined);
   const failed = loop.env.jobs.run({ kind: 'scrub' }, () => Promise.reject(new Error('unreadable')));

@@ -27,6 +27,9 @@ export class JobQueue implements StepQueue {
   readonly stats = { steps: 0, busyMs: 0, ended: 0 };
   /** The bytes that were charged ahead of the rate limit. */
   owedBytes = 0;
+  /** The largest debt and urgency of the jobs, as of the scheduler's last sample. */
+  debt = 0;
+  urgency = 0;
   private readonly waiting = new Map<Job, () => void>();
   /** The start times of the steps in progress. */
   private readonly running = new Map<Job, number>();

@@ -29,8 +29,6 @@ export const JOB_WEIGHTS = {
 export type JobKind = keyof typeof JOB_WEIGHTS;
 
 const STEP_MS = 1;
-/** Age alone earns a job about a fifth of the time, and never slows writes down. */
-const AGE_DEBT_MAX = 0.6;
 
 export interface JobSpec {
   readonly kind: JobKind;
@@ -41,7 +39,7 @@ export interface JobSpec {
    * without rest, and writes are slowed down more and more.
    */
   readonly debt?: () => number;
-  /** For a job that someone is waiting for: the age at which its debt has grown to `AGE_DEBT_MAX`. */
+  /** For a job that someone is waiting for: the age at which its `urgency` has grown to 1. */
   readonly urgentAfterMs?: number;
   /** An operator's limit on the bytes that all jobs of this kind `charge`. It may change at run time. */
   readonly limit?: { readonly bytesPerSecond: number };
@@ -79,8 +77,11 @@ export class Job {
   get debt(): number {
     const debt = this.spec.debt?.() ?? 0;
     invariant(!Number.isNaN(debt), 'the debt of a job is not a number', { kind: this.spec.kind });
-    const { urgentAfterMs } = this.spec;
-    return Math.max(debt, urgentAfterMs ? AGE_DEBT_MAX * Math.min(1, this.ageMs() / urgentAfterMs) : 0);
+    return debt;
+  }
+
+  get urgency(): number {
+    return Math.min(1, this.ageMs() / (this.spec.urgentAfterMs ?? Infinity));
   }
 
   progress(done: number, total = this.total): void {

@@ -10,7 +10,9 @@ import { type JobClock, JobQueue, RECHECK_MS } from './job-queue.js';
 /** Jobs fill the event loop up to this utilization. Beyond it, requests would queue behind each other. */
 const UTILIZATION_TARGET = 0.5;
 /** The fraction of the time that jobs get however busy the node is. */
-const SHARE_MIN = 0.1;
+const SHARE_MIN = 0.05;
+/** The further fraction that all urgent jobs get together. */
+const URGENT_SHARE = 0.15;
 /** A node with fewer calls of `onClientWork`, as from a monitoring agent, counts as idle. */
 const IDLE_REQUESTS_PER_MS = 0.1;
 
@@ -24,10 +26,8 @@ export interface JobStatus {
 
 export class JobScheduler {
   readonly queues = new Map<JobKind, JobQueue>();
-  /** The fraction of the time that all jobs together may use, apart from debt. At 1, they never rest. */
+  /** The fraction of the time that all jobs together may use, apart from urgency and debt. At 1, they never rest. */
   share = 1;
-  /** The largest debt of each kind, as of the last sample. */
-  private readonly debts = new Map<JobKind, number>();
   private requests = 0;
   private sampled = { atMs: Number.NEGATIVE_INFINITY, busyMs: 0 };
 
@@ -41,7 +41,7 @@ export class JobScheduler {
   get writePressure(): number {
     this.sample();
     let pressure = 0;
-    for (const debt of this.debts.values()) pressure = Math.max(pressure, debt - 1);
+    for (const { debt } of this.queues.values()) pressure = Math.max(pressure, debt - 1);
     return Math.min(1, pressure);
   }
 
@@ -86,10 +86,16 @@ export class JobScheduler {
   private shareFor({ spec: { kind }, debt }: Job): number {
     this.sample();
     if (this.share === 1) return 1;
-    let weights = 0;
-    for (const [other, { isRunnable }] of this.queues) if (isRunnable) weights += JOB_WEIGHTS[other];
+    let [weights, urgencies] = [0, 0];
+    for (const [other, { isRunnable, urgency }] of this.queues) {
+      if (!isRunnable) continue;
+      weights += JOB_WEIGHTS[other];
+      urgencies += urgency;
+    }
+    const queue = this.queues.get(kind)!;
+    const forUrgency = (URGENT_SHARE * queue.urgency) / Math.max(1, urgencies);
     // The cube leaves clients alone while the debt is small.
-    return (this.share * JOB_WEIGHTS[kind]) / weights + Math.max(debt, this.debts.get(kind) ?? 0) ** 3;
+    return (this.share * JOB_WEIGHTS[kind]) / weights + forUrgency + Math.max(debt, queue.debt) ** 3;
   }
 
   /** Runs on demand, so that an idle scheduler needs no timer. */
@@ -105,8 +111,9 @@ export class JobScheduler {
     this.share = Math.min(1, Math.max(SHARE_MIN, this.share + (change * elapsedMs) / RECHECK_MS));
     this.sampled = { atMs, busyMs };
     this.requests = 0;
-    this.debts.clear();
-    for (const { spec, debt } of this.jobs)
-      this.debts.set(spec.kind, Math.max(debt, this.debts.get(spec.kind) ?? 0));
+    for (const queue of this.queues.values()) {
+      queue.debt = [...queue.jobs].reduce((max, { debt }) => Math.max(max, debt), 0);
+      queue.urgency = [...queue.jobs].reduce((max, { urgency }) => Math.max(max, urgency), 0);
+    }
   }
 }
