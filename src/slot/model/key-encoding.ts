@@ -56,6 +56,17 @@ export function fromKeyName(name: string): Buffer {
   return fromLatin1(name);
 }
 
+/** One buffer for each length of a short key. */
+const KEY_SCRATCH = Array.from({ length: 65 }, (_, length) => Buffer.alloc(length));
+
+/** Like `fromKeyName`, but usually without an allocation. The result is valid until the next call. */
+export function borrowKey(name: string): Buffer {
+  if (name.length >= KEY_SCRATCH.length) return fromKeyName(name);
+  const key = KEY_SCRATCH[name.length]!;
+  for (let at = 0; at < name.length; at++) key[at] = name.charCodeAt(at);
+  return key;
+}
+
 /** Combines a key's two hashes into one number below 2^46. SCAN visits keys in this order. */
 export function hashPosition(hashes: KeyHashes): number {
   return hashes.hash14 * 4294967296 + hashes.hash32;

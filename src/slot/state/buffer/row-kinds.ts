@@ -4,7 +4,7 @@
  */
 import { fromLatin1 } from '../../../util/bytes.js';
 import type { Order } from '../../../util/sorted-set.js';
-import { expiryKey, fromKeyName, internalKey, recordKey } from '../../model/key-encoding.js';
+import { borrowKey, expiryKey, internalKey, recordKey } from '../../model/key-encoding.js';
 import { pageKey, reclaimKey } from '../../model/page-keys.js';
 import { postingKey } from '../../model/secondary-index.js';
 import type { Generation } from '../../model/value-body.js';
@@ -58,11 +58,12 @@ export interface PageRow {
 const EMPTY = Buffer.alloc(0);
 /** The memory that a row takes in addition to its name and value. */
 const ROW_OVERHEAD_BYTES = 96;
+const MAP_ENTRY_BYTES = 40;
 
 export const RECORDS: RowKind<CachedRecord> = {
   rank: hashPositionOf,
   compare: compareNames,
-  key: (stateId, cached) => recordKey(stateId, hashesOfRecord(cached), fromKeyName(cached.name)),
+  key: (stateId, cached) => recordKey(stateId, hashesOfRecord(cached), borrowKey(cached.name)),
   isDeleted: ({ record }) => record === undefined,
   value: ({ record }) => encodeRecord(record!),
   bytes: cachedBytes,
@@ -80,10 +81,10 @@ export const PAGES: RowKind<PageRow> = {
 export const EXPIRIES: RowKind<ExpiryRow> = {
   rank: ({ expireAtMs }) => expireAtMs,
   compare: compareNames,
-  key: (stateId, { expireAtMs, name }) => expiryKey(stateId, expireAtMs, fromKeyName(name)),
+  key: (stateId, { expireAtMs, name }) => expiryKey(stateId, expireAtMs, borrowKey(name)),
   isDeleted: ({ isDeleted }) => isDeleted === true,
   value: () => EMPTY,
-  bytes: () => ROW_OVERHEAD_BYTES,
+  bytes: () => MAP_ENTRY_BYTES,
 };
 
 /** A reclaim row schedules the pages of a generation for garbage collection (`slot/checkpoint/page-gc.ts`). */

@@ -4,7 +4,7 @@
  * value is stored in separate pages, to which the record refers.
  */
 import { copyIfSmallSlice, fromLatin1, toLatin1 } from '../../../util/bytes.js';
-import { fromKeyName, hashPosition, type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
+import { borrowKey, hashPosition, type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
 import type { BytesRecord, CollectionRecord, KeyRecord, RowsRecord, StringRecord } from '../../model/txn.js';
 import {
   bodyBytes,
@@ -160,7 +160,7 @@ export function createCachedRecord(
 /** Returns the key's hash slot, computing it on first use and storing it in the cached record. */
 export function hashSlotOf(cached: CachedRecord): number {
   if (cached.hash14 === HASH_UNKNOWN) {
-    const hashes = keyHashesOf(fromKeyName(cached.name));
+    const hashes = keyHashesOf(borrowKey(cached.name));
     cached.hash14 = hashes.hash14;
     cached.hash32 = hashes.hash32 | 0;
   }
