@@ -4,9 +4,11 @@
  *
  * Commands are applied as log entries in this process, on a real storage engine. The times include all threads.
  */
+
 import { setImmediate } from 'node:timers/promises';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { chunk } from '../../src/node/txn/chunk.js';
+import type { PageId } from '../../src/slot/state/pool/page-pool.js';
 import { COLD_KINDS, expand } from '../../test/complexity/cold-cases.js';
 import { ColdStore, entryOf, PageTrace, recordLoads } from '../../test/complexity/cold-store.js';
 import { OptionValues, parseArgs } from '../arguments.js';
@@ -21,7 +23,7 @@ const BATCH_ROWS = 256;
 /** Short cases are repeated for about this long. */
 const CASE_MS = 100;
 const ROUNDS_MAX = 31;
-/** The first cold run also compiles the command, so a case above its limit gets at least this many rounds. */
+/** A single round may include a full garbage collection, so a case above its limit gets at least this many. */
 const ROUNDS_TO_FAIL = 5;
 
 type Sample = Readonly<Record<'coldMs' | 'warmMs' | 'readMs' | 'pages' | 'faults', number>>;
@@ -72,8 +74,9 @@ async function measure(store: ColdStore, line: string, entry: Buffer): Promise<S
       samples.map((sample) => sample[field]),
       0.5,
     );
+  const reads = await traceReads(store, line, entry);
   for (;;) {
-    const rounds = samples.push(await runRound(store, line, entry));
+    const rounds = samples.push(await runRound(store, entry, reads));
     const result = {
       ...samples.at(-1)!,
       coldMs: median('coldMs'),
@@ -86,29 +89,38 @@ async function measure(store: ColdStore, line: string, entry: Buffer): Promise<S
   }
 }
 
-async function runRound(store: ColdStore, line: string, entry: Buffer): Promise<Sample> {
+interface Reads {
+  readonly keys: readonly Buffer[];
+  readonly pages: readonly PageId[];
+  readonly used: readonly PageId[];
+}
+
+/** Finds out what the command reads. This run is not timed, because tracing costs as much as a warm command. */
+async function traceReads(store: ColdStore, line: string, entry: Buffer): Promise<Reads> {
   const trace = new PageTrace();
-  let slot = await store.open(SETTINGS);
+  const slot = await store.open(SETTINGS);
   const loaded = recordLoads(slot.state);
-  const run = async (): Promise<void> => {
-    const failure = (await slot.apply(entry)).find(({ kind }) => kind === 'error');
-    if (failure !== undefined && !line.startsWith('!') && !TOO_LARGE.test(JSON.stringify(failure)))
-      throw new Error(`${line}: ${JSON.stringify(failure)}`);
-  };
-  const coldMs = await trace.during(() => cpuMsOf(run));
+  const failure = (await trace.during(() => slot.apply(entry))).find(({ kind }) => kind === 'error');
+  if (failure !== undefined && !line.startsWith('!') && !TOO_LARGE.test(JSON.stringify(failure)))
+    throw new Error(`${line}: ${JSON.stringify(failure)}`);
+  return { ...loaded, used: loaded.pages.filter((page) => trace.has(page)) };
+}
+
+async function runRound(store: ColdStore, entry: Buffer, { keys, pages, used }: Reads): Promise<Sample> {
+  let slot = await store.open(SETTINGS);
+  const coldMs = await cpuMsOf(() => slot.apply(entry));
   const { faults } = slot.shared.stats;
   slot = await store.open(SETTINGS);
-  const used = loaded.pages.filter((page) => trace.has(page));
   const readMs = await cpuMsOf(async () => {
-    for (const batch of chunk(loaded.keys, BATCH_ROWS)) await slot.state.load(batch);
+    for (const batch of chunk(keys, BATCH_ROWS)) await slot.state.load(batch);
     for (const batch of chunk(used, BATCH_ROWS)) await slot.state.loadPages(batch);
   });
   // Pages that were only prefetched do not count toward the limit.
-  await slot.state.loadPages(loaded.pages);
-  return { coldMs, readMs, warmMs: await cpuMsOf(run), pages: used.length, faults };
+  await slot.state.loadPages(pages);
+  return { coldMs, readMs, warmMs: await cpuMsOf(() => slot.apply(entry)), pages: used.length, faults };
 }
 
-async function cpuMsOf(run: () => Promise<void>): Promise<number> {
+async function cpuMsOf(run: () => Promise<unknown>): Promise<number> {
   await setImmediate();
   const before = process.cpuUsage();
   await run();

@@ -40,6 +40,8 @@ export interface Files {
     length: number,
     allocate?: (lengthBytes: number) => Buffer,
   ): Promise<Buffer>;
+  /** Like `read`, but blocks the event loop. */
+  readNow?(path: string, offset: number, length: number): Buffer;
   /** Opens an existing file for many reads, which may overlap with each other and with appends. */
   openForReading(path: string): Promise<ReadFile>;
   /** Returns the contents of a file, or undefined if the file does not exist. */

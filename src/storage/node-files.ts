@@ -20,7 +20,7 @@
  * append that would reach into zeros that are still being written waits for them.
  */
 
-import { constants, read, readSync, write, writeSync } from 'node:fs';
+import { closeSync, constants, openSync, read, readSync, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { JobScheduler } from '../runtime/jobs/scheduler.js';
@@ -73,6 +73,7 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
     create: (path) => openToAppend(path, constants.O_CREAT | constants.O_EXCL),
     open: (path) => openToAppend(path, 0),
     read: (path, offset, length, allocate) => readRange(resolvePath(path), offset, length, allocate),
+    readNow: (path, offset, length) => readRangeNow(resolvePath(path), offset, length),
     openForReading: async (path) => {
       const handle = await open(resolvePath(path), 'r');
       return {
@@ -88,6 +89,16 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
       wrapSyncError(resolvePath(directory), syncDirectory(resolvePath(directory))),
     freeBytes,
   };
+}
+
+function readRangeNow(path: string, offset: number, length: number): Buffer {
+  const bytes = Buffer.allocUnsafe(length);
+  const descriptor = openSync(path, 'r');
+  try {
+    return bytes.subarray(0, readSync(descriptor, bytes, 0, length, offset));
+  } finally {
+    closeSync(descriptor);
+  }
 }
 
 class NodeAppendFile implements AppendFile {

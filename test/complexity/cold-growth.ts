@@ -96,6 +96,7 @@ async function overheadOf(
   const expected = await warmTrace.during(() => warm.apply(entry));
   // A coordinator draws other random numbers.
   if (reads !== 'remote') assert.deepEqual(replies, expected, line);
+  assert.equal(cold.digestOfChanges(), warm.digestOfChanges(), `${line}: the stored rows depend on the pool`);
   const warmWork = warmTrace.accesses + warm.argumentsProcessed;
   const { pagesUsed } = warmTrace;
   if (reads === 'inline' || warmWork < SMALL_WORK)

@@ -2,7 +2,9 @@
  * Large keys in a real storage engine, on which commands run with an empty buffer pool. Their changes are never
  * checkpointed, so each run finds the same keys. Leaders, followers and restores all apply entries this way.
  */
+
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,6 +21,7 @@ import { stateMachine } from '../../src/scripting/state-machine.js';
 import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import { keyInState } from '../../src/slot/model/key-encoding.js';
 import { encodeEntry } from '../../src/slot/model/log-entry.js';
+import { encodeRows } from '../../src/slot/state/buffer/layer.js';
 import { Loader } from '../../src/slot/state/pool/loader.js';
 import type { PageId } from '../../src/slot/state/pool/page-pool.js';
 import { emptyPoolStats } from '../../src/slot/state/pool/pool-stats.js';
@@ -141,6 +144,15 @@ export class ColdSlot {
     return execution.replies[0]!;
   }
 
+  /** Returns a hash of the rows that a checkpoint would write. */
+  digestOfChanges(): string {
+    const hash = createHash('sha1');
+    for (const table of this.state.buffer.active.tables)
+      for (const row of encodeRows(0, table.kind, table))
+        hash.update(row.key).update(row.kind === 'put' ? row.value : row.kind);
+    return hash.digest('hex');
+  }
+
   /** Runs the commands as the coordinator of a cross-slot transaction does. */
   async coordinate(commands: Commands): Promise<readonly Reply[]> {
     const { env, state } = this;
@@ -210,7 +222,8 @@ export function recordLoads(state: SlotState): { readonly keys: Buffer[]; readon
     loaded.pages.push(...pages);
     return loadPages.call(state, pages, ...rest);
   };
-  state.loadPageNow = (page) => loadPageNow.call(state, page) && loaded.pages.push(page) > 0;
+  state.loadPageNow = (page, ...rest) =>
+    loadPageNow.call(state, page, ...rest) && loaded.pages.push(page) > 0;
   state.loadUncached = (keys, ...rest) => {
     loaded.keys.push(...keys);
     return loadUncached.call(state, keys, ...rest);

@@ -60,6 +60,11 @@ test("memory-percent lowers the defaults, and never the operator's own values", 
   assert.equal(loadConfig(nodeConfigSchema, { env, flags: { poolBytes: '1gb' } }).poolBytes, 1024 * MIB);
 });
 
+test('the pages of one read fit into a small heap on a large machine', () => {
+  const { clientOutputBufferMax } = memoryDefaults({ totalBytes: 16_384 * MIB, heapBytes: 256 * MIB });
+  assert.equal(clientOutputBufferMax, 128 * MIB);
+});
+
 test('the nodes of `talus start` divide the memory and the heap', () => {
   for (const nodes of [1, 3, 7, 64])
     assert.ok(nodes * memoryPercent(nodes) <= 100 && nodes * memoryPercent(nodes) > 95);

@@ -218,6 +218,7 @@ export class GroupHarness {
     private readonly settings: SlotSettings = SETTINGS,
     private readonly snapshot: SnapshotSettings = SNAPSHOT,
     private readonly isAsync = false,
+    private readonly machine = tinyMachine,
   ) {
     const ids = Array.from({ length: size }, (_, i) => i + 1);
     this.members = ids.map((id) => this.createMember(id, ids));
@@ -340,7 +341,7 @@ export class GroupHarness {
     });
     const slot: Slot<string> = new Slot<string>(id, descriptor, state, undefined, undefined, {
       env,
-      stateMachine: tinyMachine,
+      stateMachine: this.machine,
       settings,
       shared: {
         slotCount: 1,

@@ -342,6 +342,7 @@ function byteOffset({ position }: BitPositions, from: number): number {
 
 /** Returns whether all of an element's bits are set in a link that starts at offset `from`. */
 function linkContains(link: LinkShape, from: number, bytes: SparseBytes, hashes: Hashes): boolean {
+  bytes.expect(() => byteOffsets(link, from, hashes));
   const positions = new BitPositions(link, hashes);
   for (let remaining = link.hashes; remaining > 0; remaining--, positions.next())
     if ((bytes.at(byteOffset(positions, from)) & (1 << (positions.position & 7))) === 0) return false;
@@ -350,12 +351,10 @@ function linkContains(link: LinkShape, from: number, bytes: SparseBytes, hashes:
 
 /** Checks the links from last to first, because the last link holds the most elements. */
 function anyLinkContains(chain: BloomHeader, bytes: SparseBytes, hashes: Hashes): boolean {
-  const { isLoaded } = bytes;
   let from = chain.bytes;
   for (let i = chain.linkCount - 1; i >= 0; i--) {
     const link = chain.shapeAt(i);
     from -= link.bytes;
-    if (!isLoaded) bytes.prefetch(byteOffsets(link, from, hashes));
     if (linkContains(link, from, bytes, hashes)) return true;
   }
   return false;
@@ -383,6 +382,7 @@ export function addToBloom(chain: BloomHeader, bytes: EditableSparseBytes, eleme
 function setBits(chain: BloomHeader, bytes: EditableSparseBytes, hashes: Hashes): void {
   const link = chain.shapeAt(chain.linkCount - 1);
   const from = chain.bytes - link.bytes;
+  bytes.expect(() => byteOffsets(link, from, hashes));
   const positions = new BitPositions(link, hashes);
   for (let remaining = link.hashes; remaining > 0; remaining--, positions.next()) {
     const at = byteOffset(positions, from);

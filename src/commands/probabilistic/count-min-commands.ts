@@ -130,7 +130,7 @@ const incrby = {
     for (let at = 2; at < args.length; at += 2) {
       const increment = parseIncrement(args[at + 1]!);
       const offsets = counterOffsets(head, args[at]!);
-      bytes.prefetch(offsets);
+      bytes.expect(() => offsets);
       let lowest = COUNTER_MAX;
       for (const offset of offsets) {
         const value = Math.min(COUNTER_MAX, readCounter(bytes, offset) + Number(increment));
@@ -159,7 +159,7 @@ const query = {
     const head = decodeCountMinHeader(bytes.head!);
     const counts = args.slice(2).map((element) => {
       const offsets = counterOffsets(head, element);
-      bytes.prefetch(offsets);
+      bytes.expect(() => offsets);
       return integer(
         offsets.reduce((lowest, offset) => Math.min(lowest, readCounter(bytes, offset)), COUNTER_MAX),
       );

@@ -166,7 +166,7 @@ export class CuckooFilter<Bytes extends SparseBytes = SparseBytes> {
     const starts = [hash, alternateHash(hash, fingerprint)].map(
       (bucketHash) => from + (bucketHash % buckets) * bucketSize,
     );
-    this.bytes.prefetch(starts.flatMap((start) => [start, start + bucketSize - 1]));
+    this.bytes.expect(() => starts.flatMap((start) => [start, start + bucketSize - 1]));
     return starts;
   }
 

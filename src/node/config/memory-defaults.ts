@@ -48,7 +48,8 @@ export function memoryDefaults(limits: MemoryLimits, percent?: number) {
   return {
     poolBytes: Math.max(POOL_BYTES_MIN, roundDownToMebibytes(Math.min(fitsMemory, fitsHeap))),
     uncommittedBytesMax: memoryFraction(memoryBytes, 16),
-    clientOutputBufferMax: memoryFraction(memoryBytes, 4),
+    // This also limits the pages that one read loads, which are on the heap.
+    clientOutputBufferMax: memoryFraction(Math.min(memoryBytes, 2 * limits.heapBytes), 4),
     subscriberOutputBufferMax: memoryFraction(memoryBytes, 32),
     retainedReplyBytes: memoryFraction(memoryBytes, 64),
     trackingTableMaxKeys: Math.ceil(memoryBytes / BYTES_PER_TRACKED_KEY),

@@ -150,6 +150,8 @@ export class EntryExecution<R> {
    */
   resume(loader?: RecordFinder): readonly PageNeed[] | undefined {
     loader?.onAttempt(this.progress);
+    // The read that set this limit may have timed out during the load.
+    this.progress.readBytesMax = undefined;
     try {
       if (this.phase === 'keys') this.prefetchKeys(loader);
       if (this.phase === 'due') this.removeExpired();
@@ -175,7 +177,9 @@ export class EntryExecution<R> {
       : this.stallAnnouncer.weight;
   }
 
-  private resetProgress(): void {
+  /** Called after each command or transaction, and after each read that runs before one. */
+  resetProgress(): void {
+    this.progress.readBytesMax = undefined;
     this.progress.announcedEntries = 0;
     this.progress.restarts = undefined;
   }
@@ -283,6 +287,7 @@ export class EntryExecution<R> {
   private removeExpired(): void {
     this.due ??= this.takeExpired();
     for (; this.removed < this.due.length; this.removed++) this.expireKey(this.due[this.removed]!);
+    this.resetProgress();
     this.phase = 'groups';
   }
 

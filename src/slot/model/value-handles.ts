@@ -219,10 +219,8 @@ export interface SparseBytes {
   /** Undefined if the value does not exist. */
   readonly head: Buffer | undefined;
   readonly length: number;
-  /** True if the whole array is in memory, so that prefetching is unnecessary. */
-  readonly isLoaded: boolean;
-  /** Declares offsets that the handler will read, so that a single page fault loads all of them. */
-  prefetch(offsets: readonly number[]): void;
+  /** Declares the offsets that the handler may read next. If one causes a page fault, that fault loads all of them. */
+  expect(offsets: () => readonly number[]): void;
   at(offset: number): number;
   /** Returns the bytes in [from, to). */
   slice(from: number, to: number): Buffer;

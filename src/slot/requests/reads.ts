@@ -173,6 +173,7 @@ export class Reads<R> {
         if (!corruption) throw error;
         this.requests.settleRead(read, { kind: 'rejected', reason: this.slot.unreadable.rejection });
       }
+      execution.resetProgress();
     }
   }
 
@@ -182,8 +183,8 @@ export class Reads<R> {
     uncommitted: LogPosition | undefined,
   ): void {
     const { timeMs } = execution.entry;
-    if (this.slot.loader.bytesLoadedFor(execution) > this.slot.settings.readBytesMax)
-      return this.rejectTooLarge(read);
+    execution.progress.readBytesMax = this.slot.settings.readBytesMax;
+    if (execution.progress.restarts?.isOverLimit) return this.rejectTooLarge(read);
     if (this.lockQueue.blocksAdmittedRead(read.request)) return this.rejectForRetry(read);
     const replies = this.execute(read.request.body, timeMs, execution.progress, read, timeMs);
     if (uncommitted === undefined || this.leaseHolds())
@@ -287,7 +288,7 @@ export class Reads<R> {
       if (!read.isPending) return this.slot.loader.release(read);
       // A completed load counts as progress and postpones timeouts, even though no request has completed yet.
       this.requests.recordProgress();
-      if (this.slot.loader.bytesLoadedFor(read) > readBytesMax) this.rejectTooLarge(read);
+      if (read.progress?.restarts?.isOverLimit) this.rejectTooLarge(read);
       else this.requests.retryRead(read);
       this.slot.wake();
     });

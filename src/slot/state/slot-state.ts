@@ -16,7 +16,7 @@
  *   state pointer in the engine, and the old id is garbage collected in the background (see `Checkpointer`).
  */
 
-import { type Engine, NOT_READY } from '../../storage/engine/engine.js';
+import { type Engine, NOT_READY, type ReadOptions } from '../../storage/engine/engine.js';
 import { getNow } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
@@ -305,8 +305,8 @@ export class SlotState {
     return this.pages.load(this.engine, this.stateId, needs, this.buffer.guard(), removals);
   }
 
-  loadPageNow(page: PageId): boolean {
-    return this.pages.loadNow(this.engine, this.stateId, page);
+  loadPageNow(page: PageId, options?: ReadOptions): boolean {
+    return this.pages.loadNow(this.engine, this.stateId, page, options);
   }
 
   /** Loads the next batch of the expiry index. */

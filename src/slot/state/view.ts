@@ -169,6 +169,7 @@ export abstract class BaseView implements View, PageReader {
   }
 
   prefetchTexts(keys: readonly Buffer[]): void {
+    if (this.progress.restarts?.isStreaming) return;
     const missing = pagesOfLongStrings(this, keys).filter((pageId) => this.pageAt(pageId) === undefined);
     if (missing.length > 0) this.loadOrFault(missing);
   }
@@ -299,6 +300,7 @@ export abstract class BaseView implements View, PageReader {
   }
 
   prefetchPages(generation: Generation, pages: readonly PageNumber[]): void {
+    if (this.progress.restarts?.isStreaming) return;
     const missing = pages.filter((page) => this.pageAt({ generation, page }) === undefined);
     if (missing.length > 0) this.loadOrFault(missing.map((page) => ({ generation, page })));
   }

@@ -56,6 +56,8 @@ export interface Engine {
 export interface ReadOptions {
   /** Allows the engine to return only the head of a large value, if `RowLayout.isHeadEnough` says so. */
   readonly forOverwrite?: boolean;
+  /** Allows `getNow` to open a file, and to read a value of any size. */
+  readonly mayBeSlow?: boolean;
 }
 
 export const NOT_READY = 'not ready';

@@ -54,11 +54,12 @@ export class ValueFileReader {
 
   /**
    * Reads synchronously into a buffer that the next call overwrites. Returns undefined if the file is not open,
-   * or the range is too large.
+   * or the range is too large, unless `mayBeSlow` is set.
    */
-  readNow(number: number, offset: number, length: number): Buffer | undefined {
+  readNow(number: number, offset: number, length: number, mayBeSlow = false): Buffer | undefined {
     const handle = this.open.get(number)?.handle;
-    if (handle === undefined || length > SCRATCH_BYTES) return undefined;
+    if (handle === undefined || length > SCRATCH_BYTES)
+      return mayBeSlow ? this.files.readNow?.(valueFilePath(number), offset, length) : undefined;
     this.scratch ??= Buffer.allocUnsafeSlow(SCRATCH_BYTES);
     return this.scratch.subarray(0, handle.readNow(offset, length, this.scratch));
   }

@@ -136,8 +136,8 @@ export class ValueFiles {
   }
 
   /** Reads a block synchronously, if its file is open. The result is valid only until the next call. */
-  readBlockNow(location: BlockLocation, blockBytes: number): Block | undefined {
-    const bytes = this.reader.readNow(location.file, location.offset, blockBytes);
+  readBlockNow(location: BlockLocation, blockBytes: number, mayBeSlow = false): Block | undefined {
+    const bytes = this.reader.readNow(location.file, location.offset, blockBytes, mayBeSlow);
     return bytes && new Block(bytes, location);
   }
 

@@ -61,7 +61,7 @@ export class ValueReader {
     if (!isMarked(stored) || !this.deps.layout.isSeparable(key)) return stored;
     const pointer = parsePointer(stored);
     if (pointer === undefined || this.isHeadEnough(stored, options)) return inlinePart(stored);
-    const block = this.files.readBlockNow(pointer, pointer.blockBytes);
+    const block = this.files.readBlockNow(pointer, pointer.blockBytes, options?.mayBeSlow);
     return block?.hasKeyAt(pointer.index, key) ? block.values([pointer.index])[0]! : NOT_READY;
   }
 

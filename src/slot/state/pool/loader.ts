@@ -13,7 +13,7 @@
  * owner may therefore exceed the pool's limit, and the pool shrinks incrementally afterward.
  *
  * A read may load no more than the reply size limit, and only one read per slot at a time may exceed the
- * slot's share of the pool. A log entry never waits for other owners.
+ * slot's share of the pool. A log entry never waits for other owners, and streams the pages that do not fit.
  */
 
 import type { Env } from '../../../runtime/env.js';
@@ -27,7 +27,8 @@ import { scanPinName } from '../scan/scan-index.js';
 import { type LoadProgress, loadScanRange, type ReadonlyLoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
 import { INLINE_KEYS_MAX, INLINE_PAGES_MAX } from './inline-reads.js';
-import { type PageId, pagePinName } from './page-pool.js';
+import { PageMap } from './page-map.js';
+import type { PageId } from './page-pool.js';
 import { NO_PIN, Pins } from './pins.js';
 import type { PoolStats } from './pool-stats.js';
 import { RecordLoads } from './record-loads.js';
@@ -47,6 +48,8 @@ const LOAD_BATCH_SIZE = 256;
 const SMALL_READ_BYTES = 256 * 1024;
 /** The first batch of pages is smaller, because their size is not known yet. */
 const FIRST_PAGE_BATCH_SIZE = 32;
+/** Later batches are limited to about this size. A command that streams keeps as much, and has pinned more. */
+const PAGE_BATCH_BYTES = 2 * 1024 * 1024;
 const INLINE_LOADS_PER_TRIM = 16;
 /** Maximum number of records and pages to evict before yielding the event loop. */
 const EVICTIONS_PER_PASS_MAX = 2000;
@@ -74,9 +77,11 @@ interface Fault {
 
 export class Loader implements InlinePageLoader {
   private readonly pins = new Pins();
-  private readonly loadedBytes = new WeakMap<object, number>();
-  /** The bytes of pages that each read may load. Log entries have no limit. */
-  private readonly readLimits = new WeakMap<object, number>();
+  /** The command of each owner that has pinned pages. */
+  private readonly commands = new ChurnMap<object, Restarts>();
+  /** The owners that can wait for their turn. */
+  private readonly throttled = new WeakSet<object>();
+  private readonly streamed = { pages: [] as PageId[], bytes: 0 };
   /**
    * While pinned data keeps the pool over its limit, eviction is retried only once the pool has grown to this
    * size or the pin count has dropped below `retryEvictionBelowPins`.
@@ -88,7 +93,7 @@ export class Loader implements InlinePageLoader {
   private isTrimDeferred = false;
   private readonly records: RecordLoads;
   private readonly recordsForOverwrite: RecordLoads;
-  private readonly pagesInFlight = new ChurnMap<string, Promise<number>>();
+  private readonly pagesInFlight = new PageMap<Promise<number>>();
   /**
    * The one read that may currently exceed the slot's share of the pool. Other oversized reads wait for it to
    * finish.
@@ -120,6 +125,7 @@ export class Loader implements InlinePageLoader {
 
   /** Releases the slot's share of the buffer pool. */
   close(): void {
+    for (const [owner] of [...this.commands]) this.unpinPages(owner);
     this.member.leave();
   }
 
@@ -128,7 +134,13 @@ export class Loader implements InlinePageLoader {
    * that error. Never rejects, because any other failure is fatal.
    */
   load(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<LoadResult> {
-    const pagesAhead = progress.restarts?.onFault(this.state, needs, this.deps.env.loopIterationMs()) ?? [];
+    const { restarts } = progress;
+    if (this.commands.get(owner) !== restarts) this.unpinPages(owner);
+    if (restarts !== undefined) {
+      this.commands.set(owner, restarts);
+      restarts.readBytesMax = progress.readBytesMax;
+    }
+    const pagesAhead = restarts?.onFault(this.state, needs, this.deps.env.loopIterationMs()) ?? [];
     const fault = { needs, progress, owner, pagesAhead, removals: this.state.pages.removals };
     const names = needs.map(pinNameOf);
     this.pins.add(owner, names);
@@ -136,7 +148,7 @@ export class Loader implements InlinePageLoader {
     // Evict before the load rather than after it, because the owner needs the loaded data.
     this.trim();
     const [first] = needs;
-    const isOneRecord = needs.length === 1 && first!.kind === 'record' && !progress.restarts?.stallMs;
+    const isOneRecord = needs.length === 1 && first!.kind === 'record' && !restarts?.stallMs;
     const loading = isOneRecord ? this.loadRecord(first!, names[0]!) : this.loadAll(fault, names);
     return loading.catch((error) =>
       isCorruption(error) ? this.loadAlone(fault).catch(this.onLoadFailed) : this.onLoadFailed(error),
@@ -245,6 +257,7 @@ export class Loader implements InlinePageLoader {
   }
 
   loadPagesInline(pages: readonly PageId[], misses: number, restarts: Restarts | undefined): number {
+    if (restarts?.isStreaming) return Number(this.streamPage(pages[0]!));
     const { env, shared } = this.deps;
     const { inlineReads } = shared.pool;
     const isPreferred = inlineReads.isEnabled && restarts?.prefersInline(pages.length) === true;
@@ -252,7 +265,7 @@ export class Loader implements InlinePageLoader {
     const tryLoad = (page: PageId): boolean => {
       const startedMs = isPreferred ? env.loopIterationMs() : inlineReads.begin(env);
       if (startedMs === undefined || (isPreferred && !restarts.hasTime(startedMs))) return false;
-      const isLoaded = this.loadPageInline(page, restarts?.owner);
+      const isLoaded = this.loadPageInline(page, restarts);
       if (isPreferred) restarts.readMs += env.loopIterationMs() - startedMs;
       else inlineReads.end(env, startedMs);
       return isLoaded;
@@ -262,16 +275,67 @@ export class Loader implements InlinePageLoader {
     return loaded;
   }
 
-  private loadPageInline(page: PageId, owner: object | undefined): boolean {
-    if (owner !== undefined && (this.isOverLimit(owner) || !this.tryTakeTurn(owner))) return false;
+  private loadPageInline(page: PageId, restarts: Restarts | undefined): boolean {
+    if (restarts !== undefined && !(this.mayPin(restarts) && this.tryTakeTurn(restarts))) return false;
     const { bytes } = this.state.pages;
     if (!this.state.loadPageNow(page)) return false;
     this.deps.shared.stats.pagesLoaded++;
     this.trimLater();
-    if (owner === undefined) return true;
-    this.pins.pin(owner, pagePinName(page));
-    this.loadedBytes.set(owner, this.bytesLoadedFor(owner) + this.state.pages.bytes - bytes);
+    if (restarts === undefined) return true;
+    this.pinPage(restarts, page);
+    this.addLoadedBytes(restarts, this.state.pages.bytes - bytes);
     return true;
+  }
+
+  /** Evicting during an attempt is safe here, because the command reads any missing page again. */
+  private streamPage(page: PageId): boolean {
+    const { state, streamed } = this;
+    if (streamed.bytes > PAGE_BATCH_BYTES) {
+      for (const earlier of streamed.pages.splice(0)) state.pages.discard(earlier, this.pins);
+      streamed.bytes = 0;
+    }
+    const { bytes } = state.pages;
+    if (!state.loadPageNow(page, { mayBeSlow: true })) return false;
+    this.deps.shared.stats.pagesLoaded++;
+    streamed.pages.push(page);
+    streamed.bytes += state.pages.bytes - bytes;
+    return true;
+  }
+
+  private mustStream({ readBytesMax, bytesLoaded }: Restarts): boolean {
+    const { pool } = this.deps.shared;
+    const isLargeWrite = readBytesMax === undefined && bytesLoaded > PAGE_BATCH_BYTES;
+    return isLargeWrite && pool.isFullyPinned && pool.inlineReads.isEnabled;
+  }
+
+  /** An owner may be released during a load, for example if it times out. */
+  private isRunning(restarts: Restarts): boolean {
+    return this.commands.get(restarts.owner) === restarts;
+  }
+
+  private mayPin(restarts: Restarts): boolean {
+    // A command that streams faults only for a page that cannot be read inline.
+    const hasRoom = restarts.isStreaming || !this.mustStream(restarts);
+    return hasRoom && !restarts.isOverLimit && this.isRunning(restarts);
+  }
+
+  private pinPage(restarts: Restarts, page: PageId): void {
+    restarts.pinnedPages.push(page);
+    this.pins.pinPage(page);
+  }
+
+  private addLoadedBytes(restarts: Restarts, bytes: number): void {
+    if (!this.isRunning(restarts)) return;
+    restarts.bytesLoaded += bytes;
+    this.deps.shared.pool.pinnedBytes += bytes;
+  }
+
+  private unpinPages(owner: object): void {
+    const restarts = this.commands.get(owner);
+    if (restarts === undefined) return;
+    this.addLoadedBytes(restarts, -restarts.bytesLoaded);
+    for (const page of restarts.pinnedPages.splice(0)) this.pins.unpinPage(page);
+    this.commands.delete(owner);
   }
 
   /** Loads are shared between owners, so the corruption that failed one may be in another owner's data. */
@@ -301,34 +365,28 @@ export class Loader implements InlinePageLoader {
     owner: object,
     bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<LoadResult> {
-    if (involvesPages(needs)) this.readLimits.set(owner, bytesMax);
+    if (involvesPages(needs)) this.throttled.add(owner);
+    progress.readBytesMax = bytesMax;
     return this.load(needs, progress, owner);
   }
 
-  private isOverLimit(owner: object): boolean {
-    return this.bytesLoadedFor(owner) > (this.readLimits.get(owner) ?? Number.POSITIVE_INFINITY);
-  }
-
   /** Returns false if the owner must wait for an oversized read before it loads more pages. */
-  private tryTakeTurn(owner: object, bytesAhead = 0): boolean {
+  private tryTakeTurn({ owner, bytesLoaded }: Restarts, bytesAhead = 0): boolean {
+    if (!this.throttled.has(owner)) return true;
     const { shareBytes } = this.member;
     const bytesMax = this.deps.env.memory.pool.isOverLimit
       ? Math.min(SMALL_READ_BYTES, shareBytes)
       : shareBytes;
-    if (!this.readLimits.has(owner) || this.bytesLoadedFor(owner) + bytesAhead <= bytesMax) return true;
+    if (bytesLoaded + bytesAhead <= bytesMax) return true;
     this.oversizedOwner ??= owner;
     return this.oversizedOwner === owner;
-  }
-
-  /** Returns the bytes of pages loaded for this owner so far. */
-  bytesLoadedFor(owner: object): number {
-    return this.loadedBytes.get(owner) ?? 0;
   }
 
   /** Unpins the data of an owner that has finished, and evicts whatever exceeds the limit. */
   release(owner: object): void {
     const { stats } = this.deps.shared;
     stats.maxRetries = Math.max(stats.maxRetries, this.pins.loadCountOf(owner));
+    this.unpinPages(owner);
     const pinCount = this.pins.size;
     this.pins.unpinAll(owner);
     this.state.cachedRecords.onUnpinned(pinCount - this.pins.size);
@@ -378,6 +436,7 @@ export class Loader implements InlinePageLoader {
 
   private async loadAll(fault: Fault, names: readonly string[]): Promise<void> {
     const { needs, progress, owner } = fault;
+    const { restarts } = progress;
     const { state } = this;
     for (let from = 0; from < needs.length; from += LOAD_BATCH_SIZE) {
       const loads = new Set<Promise<void>>();
@@ -388,9 +447,11 @@ export class Loader implements InlinePageLoader {
       }
       await Promise.all(loads);
     }
-    const pages = needs.filter((need) => need.kind === 'page');
-    if (pages.length > 0) await this.loadPages(pages, fault);
-    if (fault.pagesAhead.length > 0) await this.readAhead(fault, progress.restarts!);
+    if (restarts !== undefined) {
+      await this.loadPages(fault, restarts);
+      await this.readAhead(fault, restarts);
+      restarts.isStreaming ||= this.mustStream(restarts);
+    }
     for (const need of needs) {
       if (need.kind === 'expiries') await state.loadExpiries();
       if (need.kind === 'range') await loadScanRange(state, need.scanRange, progress);
@@ -398,9 +459,9 @@ export class Loader implements InlinePageLoader {
       if (need.kind === 'announceStall') progress.announcedEntries = 2 * need.entries;
     }
     // An announcement for an earlier attempt may have run out during the load.
-    const stallMs = stallMsOfRead(progress.announcedEntries / 2) + (progress.restarts?.stallMs ?? 0);
+    const stallMs = stallMsOfRead(progress.announcedEntries / 2) + (restarts?.stallMs ?? 0);
     if (stallMs === 0) return;
-    if (!this.readLimits.has(owner)) return announceAndWait(this.deps, stallMs);
+    if (!this.throttled.has(owner)) return announceAndWait(this.deps, stallMs);
     // Announce long reads one at a time. Otherwise they would all run back to back, with no other work in
     // between.
     this.longRead = this.longRead.then(() => announceAndWait(this.deps, stallMs));
@@ -408,47 +469,47 @@ export class Loader implements InlinePageLoader {
   }
 
   /** Loads the pages, except those that another owner is already loading. Waits for those loads instead. */
-  private async loadPages(pages: readonly PageId[], { owner, removals }: Fault): Promise<void> {
-    const { pagesInFlight } = this;
-    for (
-      let from = 0, to = FIRST_PAGE_BATCH_SIZE;
-      from < pages.length;
-      from = to, to += Math.min(to, LOAD_BATCH_SIZE)
-    ) {
-      while (!this.tryTakeTurn(owner)) await new Promise<void>((wake) => this.oversizedWaiters.push(wake));
-      if (this.isOverLimit(owner)) return;
+  private async loadPages({ needs, removals }: Fault, restarts: Restarts): Promise<void> {
+    const pages = needs.filter((need) => need.kind === 'page');
+    for (let from = 0, size = FIRST_PAGE_BATCH_SIZE; from < pages.length; ) {
+      while (this.isRunning(restarts) && !this.tryTakeTurn(restarts))
+        await new Promise<void>((wake) => this.oversizedWaiters.push(wake));
+      if (!this.mayPin(restarts)) return;
       const otherLoads = new Set<Promise<number>>();
-      const batch = new Map<string, PageId>();
-      for (const page of pages.slice(from, to)) {
-        const name = pagePinName(page);
-        if (pagesInFlight.has(name)) otherLoads.add(pagesInFlight.get(name)!);
-        else if (!this.state.pages.has(page)) batch.set(name, page);
+      const batch: PageId[] = [];
+      for (const page of pages.slice(from, from + size)) {
+        this.pinPage(restarts, page);
+        const otherLoad = this.pagesInFlight.get(page);
+        if (otherLoad !== undefined) otherLoads.add(otherLoad);
+        else if (!this.state.pages.has(page)) batch.push(page);
       }
-      const bytes = batch.size === 0 ? 0 : await this.loadPageBatch(batch, removals);
-      this.loadedBytes.set(owner, this.bytesLoadedFor(owner) + bytes);
+      const bytes = batch.length === 0 ? 0 : await this.loadPageBatch(batch, removals);
+      this.addLoadedBytes(restarts, bytes);
       await Promise.all(otherLoads);
+      from += size;
+      size = Math.min(2 * size, LOAD_BATCH_SIZE, Math.ceil((size * PAGE_BATCH_BYTES) / bytes));
     }
   }
 
-  private async loadPageBatch(batch: ReadonlyMap<string, PageId>, removals: number): Promise<number> {
-    this.deps.shared.stats.pagesLoaded += batch.size;
-    const loading = this.state.loadPages([...batch.values()], removals);
-    for (const name of batch.keys()) this.pagesInFlight.set(name, loading);
+  private async loadPageBatch(batch: readonly PageId[], removals: number): Promise<number> {
+    this.deps.shared.stats.pagesLoaded += batch.length;
+    const loading = this.state.loadPages(batch, removals);
+    for (const page of batch) this.pagesInFlight.set(page, loading);
     try {
       return await loading;
     } finally {
-      for (const name of batch.keys()) this.pagesInFlight.delete(name);
+      for (const page of batch) this.pagesInFlight.delete(page);
       this.member.reportUsage(this.cleanBytes);
     }
   }
 
   /** The owner has not asked for these pages, so neither their size nor their corruption makes it fail. */
-  private async readAhead({ pagesAhead, owner, removals }: Fault, restarts: Restarts): Promise<void> {
+  private async readAhead({ pagesAhead, removals }: Fault, restarts: Restarts): Promise<void> {
     for (let at = 0; at < pagesAhead.length; at += FIRST_PAGE_BATCH_SIZE) {
-      if (restarts.bytesAhead >= READ_AHEAD_BYTES_MAX || !this.tryTakeTurn(owner, restarts.bytesAhead))
-        return;
+      if (restarts.bytesAhead >= READ_AHEAD_BYTES_MAX || !this.mayPin(restarts)) return;
+      if (!this.tryTakeTurn(restarts, restarts.bytesAhead)) return;
       const batch = pagesAhead.slice(at, at + FIRST_PAGE_BATCH_SIZE);
-      for (const page of batch) this.pins.pin(owner, pagePinName(page));
+      for (const page of batch) this.pinPage(restarts, page);
       this.deps.shared.stats.pagesLoaded += batch.length;
       try {
         restarts.bytesAhead += await this.state.loadPages(batch, removals);
@@ -459,16 +520,19 @@ export class Loader implements InlinePageLoader {
   }
 }
 
-/** Returns the name under which the needed data is pinned. Needs that load nothing evictable have `NO_PIN`. */
+/** Returns the name under which a record or scan range is pinned. Other needs have `NO_PIN`. */
 function pinNameOf(need: PageNeed): string {
   if (need.kind === 'record') return toKeyName(need.key);
-  if (need.kind === 'page') return pagePinName(need);
   return need.kind === 'range' ? scanPinName(need.scanRange) : NO_PIN;
 }
 
 /** Returns a string that is equal for two page faults if they need the same data. */
 export function signatureOfNeeds(needs: readonly PageNeed[]): string {
   return JSON.stringify(
-    needs.map((need) => [pinNameOf(need), need.kind === 'record' && need.forOverwrite === true]),
+    needs.map((need) =>
+      need.kind === 'page'
+        ? [need.generation.name, need.page]
+        : [pinNameOf(need), need.kind === 'record' && need.forOverwrite === true],
+    ),
   );
 }

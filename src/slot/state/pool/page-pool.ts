@@ -15,7 +15,7 @@
  */
 
 import { CorruptionError } from '../../../storage/corruption.js';
-import { type Engine, NOT_READY } from '../../../storage/engine/engine.js';
+import { type Engine, NOT_READY, type ReadOptions } from '../../../storage/engine/engine.js';
 import { getNow } from '../../../storage/engine/rows.js';
 import { invariant } from '../../../util/assert.js';
 import { pageKey } from '../../model/page-keys.js';
@@ -57,11 +57,12 @@ export interface PageId {
 }
 
 /**
- * The data that must not be evicted, because a waiting command needs it. Each record or page is identified by
+ * The data that must not be evicted, because a waiting command needs it. A record or scan range is identified by
  * a string, its *pin name*.
  */
 export interface PinSet {
   has(name: string): boolean;
+  hasPage?(page: PageId): boolean;
 }
 
 /**
@@ -81,11 +82,6 @@ const SCAN_FACTOR = 5;
  * one generation, and of one slot, directly.
  */
 const DIRECT_PAGES_MAX = { generation: 16, slot: 65_536 };
-
-/** Returns the pin name of a page. Its first character cannot occur in a key name. */
-export function pagePinName({ generation, page }: PageId): string {
-  return `\u{100}${generation.name}/${page}`;
-}
 
 export class PagePool {
   private pageTables = new Map<string, PageTable>();
@@ -229,9 +225,9 @@ export class PagePool {
   }
 
   /** Reads a page synchronously. If that fails, it returns false, and `load` reports the error. */
-  loadNow(engine: Engine, stateId: number, pageId: PageId): boolean {
+  loadNow(engine: Engine, stateId: number, pageId: PageId, options?: ReadOptions): boolean {
     try {
-      const bytes = getNow(engine, pageKey(stateId, pageId.generation, pageId.page));
+      const bytes = getNow(engine, pageKey(stateId, pageId.generation, pageId.page), options);
       if (bytes !== NOT_READY) this.addLoaded(stateId, pageId, bytes);
       return bytes !== NOT_READY;
     } catch {
@@ -272,6 +268,14 @@ export class PagePool {
     return { pages, hasMore: false };
   }
 
+  /** Evicts a page without a second chance, unless it is dirty or pinned. */
+  discard({ generation, page }: PageId, pinned: PinSet): void {
+    const cached = this.pageTables.get(generation.name)?.pages.get(page);
+    if (cached === undefined) return;
+    cached.wasRecentlyUsed = false;
+    if (this.canEvict(cached, pinned)) this.evictOne(cached);
+  }
+
   private *allPages(): Generator<CachedPage, undefined> {
     for (const { pages } of this.pageTables.values()) yield* pages.values();
   }
@@ -279,7 +283,7 @@ export class PagePool {
   private canEvict(cached: CachedPage, pinned: PinSet): boolean {
     const { wasRecentlyUsed } = cached;
     cached.wasRecentlyUsed = false;
-    return !wasRecentlyUsed && !this.buffer.isUnwritten(cached.epoch) && !pinned.has(pagePinName(cached));
+    return !wasRecentlyUsed && !this.buffer.isUnwritten(cached.epoch) && !pinned.hasPage?.(cached);
   }
 
   private evictOne(cached: CachedPage): void {

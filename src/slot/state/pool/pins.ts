@@ -1,8 +1,11 @@
 /** Reference counts on the data in the buffer pool that must not be evicted. */
+
 import { invariant } from '../../../util/assert.js';
 import { ChurnMap } from '../../../util/churn-map.js';
+import { PageMap } from './page-map.js';
+import type { PageId } from './page-pool.js';
 
-/** No key, page or scan range has this name. */
+/** No key or scan range has this name. */
 export const NO_PIN = '\u{1ff}';
 
 interface OwnerPins {
@@ -15,7 +18,7 @@ interface OwnerPins {
  * Tracks the records, pages and scan index blocks that must stay in memory because an owner that is waiting
  * for a load will need them again.
  *
- * Pins last until the owner finishes. It restarts after each load, so two owners that together need more than
+ * Pins last until the owner, or for a page its command, finishes. It restarts after each load, so two owners that together need more than
  * the pool holds would otherwise evict each other's keys forever. The pinned data is limited by the number of
  * requests that a slot accepts and, for a read, by the reply size limit.
  */
@@ -23,14 +26,30 @@ export class Pins {
   private readonly byOwner = new ChurnMap<object, OwnerPins>();
   /** Number of pins on each name. */
   private readonly pinCounts = new ChurnMap<string, number>();
+  private readonly pageCounts = new PageMap<number>();
 
-  /** Number of distinct pinned names. */
+  /** Number of distinct pinned names and pages. */
   get size(): number {
-    return this.pinCounts.size;
+    return this.pinCounts.size + this.pageCounts.size;
   }
 
   has(name: string): boolean {
     return this.pinCounts.has(name);
+  }
+
+  hasPage(page: PageId): boolean {
+    return this.pageCounts.get(page) !== undefined;
+  }
+
+  pinPage(page: PageId): void {
+    this.pageCounts.set(page, (this.pageCounts.get(page) ?? 0) + 1);
+  }
+
+  unpinPage(page: PageId): void {
+    const count = this.pageCounts.get(page);
+    invariant(count !== undefined, 'page was unpinned twice');
+    if (count === 1) this.pageCounts.delete(page);
+    else this.pageCounts.set(page, count - 1);
   }
 
   /** Pins the needed data for an owner, which is identified by object identity. */

@@ -8,6 +8,9 @@
  *
  * If pages cannot be read inline, as when they are on another node, discarded work pays for read-ahead
  * (`slot/state/pool/read-ahead.ts`). A small command therefore reads only its own pages.
+ *
+ * A restart needs all earlier pages again, so they are pinned. A logged command cannot be refused if they do not fit
+ * into the pool. It *streams* the rest instead: it reads each page inline, keeps it only briefly, and has no time limit.
  */
 import { STALL_MS_MAX } from '../../model/long-running-commands.js';
 import type { PageNeed } from '../../model/txn.js';
@@ -61,6 +64,12 @@ export class Restarts {
   /** The time that the current attempt has spent in inline reads. */
   readMs = 0;
   bytesAhead = 0;
+  readonly pinnedPages: PageId[] = [];
+  /** The size of the pages that were loaded for the command and are pinned, without `bytesAhead`. */
+  bytesLoaded = 0;
+  /** `LoadProgress.readBytesMax` at the last fault. */
+  readBytesMax: number | undefined;
+  isStreaming = false;
   /** The names of the large keys that the command has opened, by generation. */
   private readonly keyNames = new Map<string, string>();
   private count = 0;
@@ -76,6 +85,10 @@ export class Restarts {
     private readonly weight: number,
   ) {}
 
+  get isOverLimit(): boolean {
+    return this.bytesLoaded > (this.readBytesMax ?? Number.POSITIVE_INFINITY);
+  }
+
   private get work(): number {
     return this.weight + this.pageAccesses;
   }
@@ -87,6 +100,7 @@ export class Restarts {
 
   /** The stall to announce before the next attempt, or 0. */
   get stallMs(): number {
+    if (this.isStreaming) return STALL_MS_MAX;
     return this.deadlineMs > UNANNOUNCED_MS_MAX ? 2 * this.deadlineMs : 0;
   }
 

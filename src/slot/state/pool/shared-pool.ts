@@ -35,6 +35,8 @@ const FLOOR_RATIO = 0.25;
 
 export class SharedPool implements Cache {
   readonly inlineReads: InlineReads;
+  /** The size of the pages that the running commands of all slots have loaded. */
+  pinnedBytes = 0;
   private readonly doorkeeper = new Doorkeeper();
   private readonly members = new Set<PoolMember>();
   /** Slots above their share are not asked to shrink again until the excess reaches this value. */
@@ -61,6 +63,10 @@ export class SharedPool implements Cache {
 
   private get excessBytes(): number {
     return this.heldBytes - this.bytesMax * (1 - RESERVE_RATIO);
+  }
+
+  get isFullyPinned(): boolean {
+    return this.pinnedBytes > this.bytesMax;
   }
 
   get reclaimableBytes(): number {

@@ -35,6 +35,8 @@ export class LoadProgress {
   taskResult: unknown;
   /** Set from the first fault that involves pages until the command completes. */
   restarts: Restarts | undefined;
+  /** The bytes of pages that a read may load. Undefined for a logged command, which must complete. */
+  readBytesMax: number | undefined;
 
   /**
    * `announcedEntries` is the number of collection entries that the command may read without yielding,

@@ -12,7 +12,7 @@
  */
 import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import type { ModuleKind } from '../../../util/data-types.js';
-import type { BytesRecord } from '../../model/txn.js';
+import { type BytesRecord, PageFault } from '../../model/txn.js';
 import type { Generation, LongString } from '../../model/value-body.js';
 import type { EditableSparseBytes, SparseBytes } from '../../model/value-handles.js';
 import { byteAt, rawContent } from '../../tree/byte-list.js';
@@ -71,6 +71,7 @@ class SparseBytesReader implements SparseBytes {
    */
   protected lastPageNumber: PageNumber | undefined;
   private lastPage = ZERO_PAGE;
+  private expectedOffsets: (() => readonly number[]) | undefined;
 
   constructor(
     protected readonly deps: PageReader,
@@ -86,16 +87,8 @@ class SparseBytesReader implements SparseBytes {
     return typeof bytes === 'string' ? bytes.length : bytes.bytes;
   }
 
-  get isLoaded(): boolean {
-    const bytes = this.record?.bytes ?? '';
-    return typeof bytes === 'string' || this.deps.isFullyCached(bytes.generation);
-  }
-
-  prefetch(offsets: readonly number[]): void {
-    const bytes = this.record?.bytes ?? '';
-    if (typeof bytes === 'string' || this.isLoaded) return;
-    const pages = new Set(offsets.map((offset) => pageNumberAt(bytes, offset)));
-    this.deps.prefetchPages(bytes.generation, [...pages]);
+  expect(offsets: () => readonly number[]): void {
+    this.expectedOffsets = offsets;
   }
 
   at(offset: number): number {
@@ -106,10 +99,21 @@ class SparseBytesReader implements SparseBytes {
 
   protected page(bytes: LongString, number: PageNumber): LeafPage {
     if (number !== this.lastPageNumber) {
-      this.lastPage = pageAt(this.deps, bytes, number);
+      this.lastPage = this.readWithExpected(bytes, number);
       this.lastPageNumber = number;
     }
     return this.lastPage;
+  }
+
+  private readWithExpected(bytes: LongString, number: PageNumber): LeafPage {
+    try {
+      return pageAt(this.deps, bytes, number);
+    } catch (error) {
+      if (!(error instanceof PageFault) || this.expectedOffsets === undefined) throw error;
+      const expected = this.expectedOffsets().map((offset) => pageNumberAt(bytes, offset));
+      this.deps.prefetchPages(bytes.generation, [...new Set([number, ...expected])]);
+      return pageAt(this.deps, bytes, number);
+    }
   }
 
   slice(from: number, to: number): Buffer {
