@@ -23,8 +23,8 @@ const BATCH_ROWS = 256;
 /** Short cases are repeated for about this long. */
 const CASE_MS = 100;
 const ROUNDS_MAX = 31;
-/** A single round may include a full garbage collection, so a case above its limit gets at least this many. */
-const ROUNDS_TO_FAIL = 5;
+/** The first rounds include the time of the optimizing compiler, so a case above its limit gets at least this many. */
+const ROUNDS_TO_FAIL = 9;
 
 type Sample = Readonly<Record<'coldMs' | 'warmMs' | 'readMs' | 'pages' | 'faults', number>>;
 const limitOf = ({ warmMs, readMs }: Sample): number => 3 * warmMs + readMs;

@@ -73,9 +73,9 @@ export function hashPosition(hashes: KeyHashes): number {
 }
 
 /** Computes FNV-1a with a final avalanche step. The hash is part of the disk format and must never change. */
-export function hash32(key: Buffer): number {
+export function hash32(key: Buffer, from = 0): number {
   let hash = 0x811c9dc5;
-  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
+  for (let i = from; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) >>> 0;

@@ -12,6 +12,8 @@ import type { PagedOrdered } from './paged-collections.js';
 export const SCORE_BYTES = 8;
 const DELETED_SHARE_MIN = 1 / 4;
 const DELETED_ENTRIES_MIN = 256;
+/** A hash times this, plus an index, is a safe integer. */
+const HASH_SCALE = 2 ** 20;
 const BATCH_BYTES = 64 * 1024;
 
 export function isRebuildFaster(deleted: number, count: number): boolean {
@@ -23,11 +25,15 @@ export function rebuildMembers(members: PagedOrdered, scores: Ordered): void {
   // Strings take much less memory and time than a Buffer per entry.
   const keys: string[] = [];
   const hashes = new Uint32Array(scores.count);
-  for (const { key } of pairs) hashes[keys.push(toLatin1(key)) - 1] = hash32(key.subarray(SCORE_BYTES));
+  for (const { key } of pairs) hashes[keys.push(toLatin1(key)) - 1] = hash32(key, SCORE_BYTES);
   const nameAt = (at: number): string => keys[at]!.slice(SCORE_BYTES);
-  const order = keys
-    .map((_, at) => at)
-    .sort((a, b) => Math.sign(hashes[a]! - hashes[b]!) || (nameAt(a) < nameAt(b) ? -1 : 1));
+  // A native sort by as many bits of the hash as fit leaves little for the exact one to do.
+  const packed = new Float64Array(hashes).map(
+    (hash, at) => hash * HASH_SCALE - ((hash * HASH_SCALE) % keys.length) + at,
+  );
+  const order = Array.from(packed.sort(), (value) => value % keys.length).sort(
+    (a, b) => Math.sign(hashes[a]! - hashes[b]!) || (nameAt(a) < nameAt(b) ? -1 : 1),
+  );
   members.deleteRange(0, members.count);
   let [texts, bytes]: [string[], number] = [[], 0];
   for (const at of order) {
