@@ -108,9 +108,11 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   private flagScript(request: SlotRequest<R>, shortage: SpaceShortage): SlotRequest<R> | undefined {
     const { body } = request;
     const { peers, stateMachine } = this.slot;
-    if (body.kind !== 'pipelined' || checksOwnSpace(body) || peers.featureLevel() < CALL_FLAGS_LEVEL)
+    if (body.kind === 'step' || checksOwnSpace(body) || peers.featureLevel() < CALL_FLAGS_LEVEL)
       return undefined;
-    if (!body.commands.every((argv) => stateMachine.undeclaredKeys?.(argv) === 'claimed')) return undefined;
+    const others = body.commands.filter((argv) => stateMachine.undeclaredKeys?.(argv) !== 'claimed');
+    if (others.length === body.commands.length || others.some((argv) => stateMachine.mayNeedSpace?.(argv)))
+      return undefined;
     return { ...request, body: withShortage(body, shortage), done: (outcome) => request.done(outcome) };
   }
 

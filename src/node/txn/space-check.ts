@@ -27,11 +27,13 @@ export function checkSpace(
     const written = isScript(command) ? groups : groups.filter(({ groupId }) => locks.has(groupId));
     return written.some((group) => disks.isLow(group)) ? 'diskFull' : undefined;
   };
-  const { commands } = distTxn;
-  const shortage = commands.map(shortageOf).find((found) => found !== undefined);
-  if (shortage === undefined) return distTxn;
-  if (topology.featureLevel < CALL_FLAGS_LEVEL || !commands.every(isScript)) return shortage;
-  return { ...distTxn, commands: commands.map((command) => withShortage(command, shortage)) };
+  const commands: TableCommand[] = [];
+  for (const command of distTxn.commands) {
+    const shortage = shortageOf(command);
+    if (shortage && (topology.featureLevel < CALL_FLAGS_LEVEL || !isScript(command))) return shortage;
+    commands.push(shortage ? withShortage(command, shortage) : command);
+  }
+  return { ...distTxn, commands };
 }
 
 function isScript({ argv }: TableCommand): boolean {
