@@ -1,6 +1,7 @@
 /** Which keys a simulated cluster evicts, and what it knows about their use. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { pause } from '../../src/runtime/env.js';
 import { type Cache, pass, range, withCache } from './cache.js';
 import { setSlotCount } from './split-merge-scenario.js';
 
@@ -46,6 +47,80 @@ for (const [layout, scenario, policy] of [
       assert.equal(await cache.run('EXISTS', ...hot), hot.length);
       assert.ok(Number(await cache.run('EXISTS', ...cold)) <= 260);
     }));
+
+test('a replica that catches up does not take old writes for recent uses', () =>
+  withCache({ slots: 1 }, async (cache) => {
+    const { sim } = cache;
+    const [hot, cold] = [names('hot', 200), names('cold', 200)];
+    await cache.limit(1e6, 'allkeys-lru');
+    await leadFrom(cache, () => 0);
+    sim.stopMachine(sim.machines[2]!, 'kill');
+    await fill(cache, [...hot, ...cold]);
+    await pass(sim, 5000);
+    await cache.run('TOUCH', ...hot);
+    await pass(sim, 1000);
+    sim.machines[2]!.boot();
+    await pass(sim, 2000);
+    await leadFrom(cache, () => 2);
+    assert.equal(await cache.run('OBJECT', 'IDLETIME', cold[0]!), 8);
+    await cache.limit(Math.round(0.8 * (await cache.usedBytes())), 'allkeys-lru');
+    assert.equal(await cache.run('EXISTS', ...hot), hot.length);
+  }));
+
+test('a much lower limit spares the hot keys of a slot with a small sample', () =>
+  withCache({ slots: 16, replicas: 1 }, async (cache) => {
+    const [hot, cold] = [names('{h}', 2500), names('{h}c', 2500)];
+    await cache.limit(1e6, 'allkeys-lru');
+    await fill(cache, cold);
+    await pass(cache.sim, 2000);
+    await fill(cache, hot);
+    await cache.limit(Math.round(0.6 * (await cache.usedBytes())), 'allkeys-lru');
+    assert.ok(Number(await cache.run('EXISTS', ...cold)) < 700);
+    assert.equal(await cache.run('EXISTS', ...hot), hot.length);
+  }));
+
+test('eviction keeps up in many slots whose reads are slow', () =>
+  withCache({ machines: 1, slots: 32, replicas: 1 }, async (cache) => {
+    const { sim } = cache;
+    const limit = 20_000;
+    await cache.limit(limit, 'allkeys-lru');
+    const { engine, runtime, sizeLimits } = sim.machines[0]!.node!;
+    const iterate = engine.iterate.bind(engine);
+    engine.iterate = (keys) => {
+      const rows = iterate(keys);
+      return {
+        next: (count) => pause(runtime.env, 90).then(() => rows.next(count)),
+        close: () => rows.close(),
+      };
+    };
+    await cache.runAll(names('key', 1500).map((key) => ['SET', key, 'v']));
+    assert.ok(sizeLimits.usedBytes(0)! < 1.15 * limit, `${sizeLimits.usedBytes(0)} bytes`);
+  }));
+
+test('a transaction with a script can clean up a full table, but not add to it', () =>
+  withCache({ slots: 2 }, async (cache) => {
+    const script = (...argv: string[]) => ['EVAL', 'return redis.call(unpack(ARGV))', '1', argv[1]!, ...argv];
+    const exec = async (...commands: string[][]) =>
+      String((await cache.runAll([['MULTI'], ...commands, ['EXEC']])).at(-1));
+    for (const tag of ['{a}', '{b}']) await cache.set(tag, range(5));
+    await cache.limit(1000, 'noeviction');
+    for (const tag of ['{a}', '{b}']) {
+      assert.match(await exec(script('DEL', `${tag}0`), ['SET', '{a}new', '1']), /^OOM/);
+      assert.equal(await exec(script('DEL', `${tag}0`), ['DEL', '{a}new']), '1,0');
+      assert.match(await exec(['DEL', '{a}new'], script('SET', `${tag}0`, '1')), /^0,OOM/);
+    }
+  }));
+
+test('RENAME keeps the access frequency', () =>
+  withCache({ slots: 1 }, async (cache) => {
+    await cache.limit(1e6, 'allkeys-lfu');
+    await cache.runAll([
+      ['SET', 'a', '1'],
+      ['GET', 'a'],
+      ['RENAME', 'a', 'b'],
+    ]);
+    assert.equal(await cache.run('OBJECT', 'FREQ', 'b'), 6);
+  }));
 
 test('idle times survive a split and a move', () =>
   withCache({ slots: 1, replicas: 1 }, async (cache) => {

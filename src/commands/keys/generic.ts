@@ -139,6 +139,8 @@ function moveKey(txn: Txn, args: Args, replace: boolean): boolean {
   if (from.equals(to)) return true;
   txn.delete(from);
   txn.put(to, record);
+  const frequency = txn.accessOf?.(from)?.frequency;
+  if (frequency !== undefined) txn.restoreAccess?.(to, { frequency });
   return true;
 }
 

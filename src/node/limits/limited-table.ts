@@ -35,14 +35,19 @@ const OVERRUN = 1.04;
 const DAMPING_WITH_OTHER_LEADERS = 0.5;
 /** Each step of slowdown about halves the write rate. */
 const SLOWDOWN_MAX = 7;
+/** Each update forgets this fraction of the growth, because a table also seems to grow while it is being measured. */
+const BASELINE_DRIFT = 0.01;
 /** This fraction of the keys is beyond the cutoff. A smaller one is more exact, but more keys are read to find them. */
 const COLD_FRACTION = 0.1;
+/** The bands are estimates, so a cutoff that covered all of a large excess would often reach into the hot keys. */
+const EXCESS_PER_CUTOFF = 0.5;
 
 export class LimitedTable {
   private readonly evictors = new Map<number, SlotEvictor>();
   /** The size of the slots that other nodes lead. */
   private remoteBytes = 0;
-  private previousBytes = 0;
+  /** The size from which the table has recently grown. */
+  private baselineBytes = Number.POSITIVE_INFINITY;
   private slowdown = 0;
 
   constructor(private readonly deps: LimitedTableDeps) {}
@@ -117,10 +122,6 @@ export class LimitedTable {
     const limit = table.sizeLimitBytes!;
     const policy = evictionPolicyOf(table);
     const evictors = [...this.evictors.values()];
-    const isLosingGround =
-      policy !== 'noeviction' && usedBytes > limit * OVERRUN && usedBytes > this.previousBytes;
-    this.slowdown = Math.max(0, Math.min(this.slowdown + (isLosingGround ? 1 : -1), SLOWDOWN_MAX));
-    this.previousBytes = usedBytes;
     const measuredBytes =
       sumOf(evictors, ({ usage }) => usage.bytes) + sumOf(remote, (slot) => slot.measuredBytes);
     // Leaders of an older version report no bands, and evict in proportion to their size.
@@ -129,7 +130,8 @@ export class LimitedTable {
     const excess = isOver ? (measuredBytes - limit * LOW_WATERMARK) * comparable : 0;
     for (const evictor of evictors) evictor.updateBands(isOver);
     const bands = isOver ? [...evictors, ...remote].flatMap((slot) => slot.bands ?? []) : [];
-    const cutoff = findCutoff(bands, excess);
+    this.updateSlowdown(table, bands.length > 0);
+    const cutoff = findCutoff(bands, excess * EXCESS_PER_CUTOFF);
     const coldBytes = (band: ColdnessBand): number => (band.coldness >= cutoff ? band.bytes : 0);
     const damping = this.remoteBytes > 0 ? DAMPING_WITH_OTHER_LEADERS : 1;
     const share = (excess * damping) / Math.max(1, sumOf(bands, coldBytes));
@@ -146,9 +148,21 @@ export class LimitedTable {
       evictor.request(share * sumOf(evictor.bands, coldBytes), cutoff, debt);
     }
   }
+
+  /** Writes stay slow until eviction has made up for recent growth. A table that shrinks to a new limit is left alone. */
+  private updateSlowdown(table: TableInfo, isEvicting: boolean): void {
+    const { usedBytes } = this;
+    const isOverrun = evictionPolicyOf(table) !== 'noeviction' && usedBytes > table.sizeLimitBytes! * OVERRUN;
+    const isLosingGround = isOverrun && usedBytes > this.baselineBytes;
+    if (!isLosingGround || !isEvicting) this.baselineBytes = usedBytes;
+    else this.baselineBytes += BASELINE_DRIFT * (usedBytes - this.baselineBytes);
+    // Each slot is throttled separately.
+    const slowdownMax = SLOWDOWN_MAX + (isEvicting ? Math.log2(table.slots) : 0);
+    this.slowdown = Math.max(0, Math.min(this.slowdown + (isLosingGround ? 1 : -1), slowdownMax));
+  }
 }
 
-/** Returns the highest coldness that `COLD_FRACTION` of the keys reach, and enough of them to cover the excess. */
+/** Returns the highest coldness that `COLD_FRACTION` of the keys reach, and enough of them to cover `excessBytes`. */
 function findCutoff(bands: ColdnessBand[], excessBytes: number): number {
   let keys = COLD_FRACTION * sumOf(bands, (band) => band.keys);
   let bytes = excessBytes;

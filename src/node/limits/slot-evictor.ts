@@ -22,7 +22,7 @@ import { sumOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
 
 const KEYS_PER_STEP = 500;
-/** Slots take turns, and on a busy node a step mostly waits for its read, so longer steps evict faster. */
+/** On a busy node a step mostly waits for its read, so longer steps evict faster. */
 const KEYS_PER_STEP_IN_DEBT = 2000;
 /** A step that needs few victims reads only this many keys for each. */
 const KEYS_PER_VICTIM = 10;
@@ -114,9 +114,11 @@ export class SlotEvictor {
     const { keys, population } = this.usage.sample;
     const ranked = this.rank(keys, 0);
     const scale = (amount: number): number => Math.ceil((amount * Math.max(1, population)) / keys.length);
-    const size = Math.ceil(ranked.length / this.bandCount);
+    const sizeMax = Math.ceil(ranked.length / this.bandCount);
     const bands: ColdnessBand[] = [];
-    for (let at = 0; at < ranked.length; at += size) {
+    for (let at = 0, size = 0; at < ranked.length; at += size) {
+      // The cutoff is usually among the coldest keys, so their bands are narrower.
+      size = Math.min(sizeMax, Math.max(2, at));
       const band = ranked.slice(at, at + size);
       const bytes = scale(sumOf(band, ({ key }) => key.bytes));
       bands.push({ coldness: band.at(-1)!.coldness, keys: scale(band.length), bytes });
@@ -157,6 +159,9 @@ export class SlotEvictor {
     const { slot } = this;
     const { sample } = this.usage;
     for (let passed = 0; this.shouldSweep && passed <= slot.state.keys; ) {
+      if (passed > 0) await job.yield();
+      // On a busy node a read takes several event loop iterations, which is too long for many slots to take turns.
+      if (this.debt >= 1) job.endStep();
       const wanted = Math.max(1, (this.bytesToEvict * this.usage.keys) / Math.max(1, this.usage.bytes));
       const countMax = this.debt >= 1 ? KEYS_PER_STEP_IN_DEBT : KEYS_PER_STEP;
       const count = Math.min(countMax, Math.ceil(wanted * KEYS_PER_VICTIM) + passed);
@@ -171,7 +176,6 @@ export class SlotEvictor {
       else if (!sample.isDepleted && (this.debt >= 1 || sample.isComplete)) this.skipWarmKeys();
       const evictedBytes = job.done + sumOf(victims, ({ bytes }) => bytes);
       job.progress(evictedBytes, evictedBytes + Math.max(0, Math.ceil(this.bytesToEvict)));
-      await job.yield();
     }
   }
 

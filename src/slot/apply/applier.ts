@@ -36,6 +36,8 @@ import { TermHistory } from './term-history.js';
 /** The members of `Slot` that the applier uses. */
 export interface ApplierDeps<R> extends LoopControl {
   readonly replicaId: number;
+  readonly leaderNodeId: number;
+  readonly clock: { ageOf(stampMs: number, hasLeader: boolean): number };
   readonly disks: {
     readonly binlog: Pick<Binlog, 'read'>;
     /**
@@ -281,7 +283,11 @@ export class Applier<R> {
     const { execution } = this.current;
     if (execution.entry.featureLevel > FEATURE_LEVEL)
       return this.failOnUnknownFeatureLevel(entry.index, execution.entry.featureLevel);
+    const { accesses } = this.state;
+    if (accesses)
+      accesses.entryAgeMs = this.deps.clock.ageOf(execution.entry.timeMs, this.deps.leaderNodeId !== 0);
     const needs = execution.resume(this.loader);
+    if (accesses) accesses.entryAgeMs = 0;
     if (needs === undefined) return true;
     if (!execution.isRetrying) this.deps.serving.onPartialApply();
     const { unreadable } = this.deps;

@@ -235,6 +235,14 @@ export class SlotClock {
     return this.lastIssuedMs;
   }
 
+  /** Estimates how long ago a stamp was issued. A follower that catches up may not know slot time yet. */
+  ageOf(stampMs: number, hasLeader: boolean): number {
+    if (this.isLeading) return this.coarseNowMs() - stampMs;
+    // Asking for cluster time starts the wait for the peers' clocks, which must not run out during a local replay.
+    const time = hasLeader ? this.clusterTime(this.env.monotonicMs()) : 'local';
+    return (typeof time === 'string' ? this.env.wallMs() : time.earliestMs) - stampMs;
+  }
+
   /** Returns the current slot time in whole milliseconds. */
   nowMs(): number {
     return this.timeAt(this.env.monotonicMs());

@@ -19,6 +19,8 @@ const ENTRIES_MIN = 1 << 10;
 const ENTRIES_MAX = 1 << 23;
 const ENTRIES_PER_KEY = 2;
 const TICK_MS = 100;
+/** A younger log entry counts as current, so that the commit latency does not reorder the uses of a key. */
+const ENTRY_AGE_MS_MIN = 1000;
 /** About three years. */
 const AGE_TICKS_MAX = 2 ** 30;
 /** The frequency is Redis' logarithmic counter, with its default settings. */
@@ -32,7 +34,9 @@ export class AccessHistory {
   /** The history grows only as far as this many keys require, so that entries of flushed keys are replaced. */
   expectedKeys = 0;
   hasChanged = false;
-  /** What RESTORE has specified for keys that it has not committed yet. */
+  /** The age of the log entry that is being applied. A replica that catches up must not take its writes for recent. */
+  entryAgeMs = 0;
+  /** What RESTORE and RENAME have specified for keys that they have not committed yet. */
   readonly restored = new Map<string, Partial<KeyAccess>>();
   /** 0 marks a free entry. */
   hashes = new Uint32Array(0);
@@ -58,10 +62,11 @@ export class AccessHistory {
     if (this.tracksWritesOnly) return;
     const hash = hashName(name);
     const at = this.find(hash);
-    let count = this.countAt(at);
+    if (this.isNewerThanEntry(at)) return;
+    let count = this.countAt(at, this.entryAge);
     if (this.tracksFrequency && count < COUNT_MAX)
       count += Number(this.env.random.float() * ((count - COUNT_INITIAL) * LOG_FACTOR + 1) < 1);
-    this.put(hash, 0, count, at);
+    this.put(hash, this.entryAge, count, at);
     if (!isLogged) this.onUnloggedUse(hash, key);
   }
 
@@ -71,12 +76,15 @@ export class AccessHistory {
     if (restored !== undefined) this.restored.delete(name);
     else if (!isNew && !this.tracksWritesOnly) return;
     const idleMs = this.tracksFrequency ? 0 : (restored?.idleMs ?? 0);
-    this.put(hashName(name), Math.ceil(idleMs / TICK_MS), restored?.frequency ?? COUNT_INITIAL);
+    const hash = hashName(name);
+    const at = this.find(hash);
+    if (this.isNewerThanEntry(at)) return;
+    this.put(hash, this.entryAge + Math.ceil(idleMs / TICK_MS), restored?.frequency ?? COUNT_INITIAL, at);
   }
 
   onDeleted(name: string): void {
     const at = this.find(hashName(name));
-    if (at >= 0) this.hashes[at] = 0;
+    if (at >= 0 && !this.isNewerThanEntry(at)) this.hashes[at] = 0;
   }
 
   get(name: string): KeyAccess {
@@ -135,12 +143,23 @@ export class AccessHistory {
     return Math.floor((this.env.cachedMonotonicMs() - this.originMs) / TICK_MS);
   }
 
+  private get entryAge(): number {
+    return this.entryAgeMs < ENTRY_AGE_MS_MIN ? 0 : Math.floor(this.entryAgeMs / TICK_MS);
+  }
+
+  /** A saved history, or that of a peer, may be ahead of the log. */
+  private isNewerThanEntry(at: number): boolean {
+    return at >= 0 && this.ageAt(at) < this.entryAge;
+  }
+
   private ageAt(at: number): number {
     return Math.min(this.now - (at < 0 ? this.startTick : this.ticks[at]!), AGE_TICKS_MAX);
   }
 
-  private countAt(at: number): number {
-    return Math.max(0, (at < 0 ? COUNT_INITIAL : this.counts[at]!) - this.decay(this.ageAt(at)));
+  /** Returns the counter as it was `age` ticks ago. */
+  private countAt(at: number, age = 0): number {
+    const decay = Math.max(0, this.decay(this.ageAt(at)) - (age && this.decay(age)));
+    return Math.max(0, (at < 0 ? COUNT_INITIAL : this.counts[at]!) - decay);
   }
 
   /** A counter loses one at every full minute. */
