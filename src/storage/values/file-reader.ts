@@ -2,7 +2,7 @@
  * Reads from the files of the value log, through a cache of open file descriptors.
  *
  * Reads share libuv's thread pool with the binlog's writes, so only a few run at a time, and the rest wait
- * here in order.
+ * here in order. Waiting reads of neighboring ranges are merged, because a busy event loop completes few reads per second.
  */
 import { Queue } from '../../util/queue.js';
 import { toReadError } from '../corruption.js';
@@ -10,6 +10,8 @@ import type { Files, ReadFile } from '../files.js';
 import { valueFilePath } from './block.js';
 
 const CONCURRENT_READS_MAX = 8;
+const MERGED_BYTES_MAX = 512 * 1024;
+const MERGED_GAP_BYTES_MAX = 32 * 1024;
 /** With the default file size, this covers 128 GiB. In a larger log, some reads have to open their file. */
 const OPEN_FILES_MAX = 2048;
 const SCRATCH_BYTES = 32 * 1024;
@@ -22,12 +24,20 @@ interface OpenFile {
   onIdle: (() => void) | undefined;
 }
 
+interface Range {
+  readonly number: number;
+  from: number;
+  to: number;
+}
+
 export class ValueFileReader {
   /** The open files, in the order in which they were opened. */
   private readonly open = new Map<number, OpenFile>();
   /** The files that are waiting for their last reads to finish. */
   private readonly closing = new Set<Promise<void>>();
   private readonly waiting = new Queue<() => void>();
+  /** The last read in `waiting`, whose range may still grow. */
+  private last: { readonly range: Range; readonly bytes: Promise<Buffer> } | undefined;
   private inFlight = 0;
   private scratch: Buffer | undefined;
 
@@ -35,13 +45,32 @@ export class ValueFileReader {
 
   /** Returns fewer than `length` bytes only at the end of the file. */
   async read(number: number, offset: number, length: number): Promise<Buffer> {
+    const wanted = { number, from: offset, to: offset + length };
+    if (this.inFlight < CONCURRENT_READS_MAX) return this.readRange(wanted);
+    if (this.last === undefined || !tryExtend(this.last.range, wanted)) {
+      const range = { ...wanted };
+      this.last = { range, bytes: this.readRange(range) };
+    }
+    const { range, bytes } = this.last;
+    try {
+      return (await bytes).subarray(wanted.from - range.from, wanted.to - range.from);
+    } catch (error) {
+      if (range.to - range.from === length) throw error;
+      // The bad sector may belong to a neighbor.
+      return this.readRange(wanted);
+    }
+  }
+
+  private async readRange(range: Range): Promise<Buffer> {
+    const { number } = range;
     const file = this.open.get(number) ?? this.openFile(number);
     file.reads++;
     if (this.inFlight < CONCURRENT_READS_MAX) this.inFlight++;
     else await new Promise<void>((resolve) => this.waiting.push(resolve));
+    if (this.last?.range === range) this.last = undefined;
     try {
       file.handle ??= await file.opening;
-      return await file.handle.read(offset, length);
+      return await file.handle.read(range.from, range.to - range.from);
     } catch (error) {
       throw toReadError(valueFilePath(number), error);
     } finally {
@@ -92,6 +121,17 @@ export class ValueFileReader {
     const closed: Promise<void> = closeWhenIdle(file).then(() => void this.closing.delete(closed));
     this.closing.add(closed);
   }
+}
+
+function tryExtend(range: Range, { number, from, to }: Range): boolean {
+  const merged = { from: Math.min(range.from, from), to: Math.max(range.to, to) };
+  const gapBytes = Math.max(from - range.to, range.from - to);
+  const fits =
+    number === range.number &&
+    gapBytes <= MERGED_GAP_BYTES_MAX &&
+    merged.to - merged.from <= MERGED_BYTES_MAX;
+  if (fits) Object.assign(range, merged);
+  return fits;
 }
 
 /** Never rejects, because failing to close a read-only file loses nothing. */
