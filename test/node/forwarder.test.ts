@@ -287,8 +287,10 @@ for (const name of ['repliesToPeers', 'repliesFromPeers'] as const)
         onForwardOutcome: (outcome) =>
           arrived.push(`${kind} ${outcome.kind === 'done' && outcome.replies[0]!.kind}`),
       });
-    const large = array(Array.from({ length: 1000 }, () => bulk(Buffer.alloc(1000))));
-    for (const request of toLeader) request.done({ kind: 'done', replies: [large] });
+    // Only a smaller reply is sent at the same time as an earlier one.
+    const items = Array.from({ length: 1000 }, () => bulk(Buffer.alloc(1000)));
+    for (const [at, request] of toLeader.entries())
+      request.done({ kind: 'done', replies: [array(items.slice(at))] });
     await clock.pass(100);
     assert.ok(
       arrived.length === 4 && arrived.includes('read error') && arrived.includes('write array'),

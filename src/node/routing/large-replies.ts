@@ -1,7 +1,7 @@
 /**
  * Streams large replies to the peers that forwarded the requests.
  *
- * Replies are sent in parts, round-robin, and only as fast as the stream drains. Small replies and Raft
+ * Replies are sent in parts, and only as fast as the stream drains. Small replies and Raft
  * messages can therefore pass in between, and the data that is not encoded yet still shares its memory with
  * the slot's state. The last part is the `done` message. If the transport rejects a part, the rest of that
  * reply is dropped.
@@ -13,7 +13,6 @@ import { error, type Reply } from '../../resp/reply.js';
 import { ReplyWriter } from '../../resp/writer.js';
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
-import { Reservation } from '../../runtime/memory/account.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import { encodeReplyMessage } from './wire.js';
 
@@ -46,7 +45,6 @@ interface PendingReply {
 export class LargeReplies {
   private readonly pending = new Map<NodeId, PendingReply[]>();
   private readonly writer = new ReplyWriter();
-  private readonly memoryByPeer = new Map<NodeId, Reservation>();
   private readonly run = (): void => this.sendParts();
   private isScheduled = false;
 
@@ -74,7 +72,7 @@ export class LargeReplies {
       bytes,
       steps: encodeIncrementally(reply, 'peer', this.writer),
     };
-    this.adjustHeldBytes(to, bytes);
+    account.add(bytes);
     const queue = this.pending.get(to);
     if (queue === undefined) this.pending.set(to, [pendingReply]);
     else queue.push(pendingReply);
@@ -83,14 +81,8 @@ export class LargeReplies {
 
   /** Returns whether the unfinished replies to this peer are below the limit. */
   hasCapacityFor(peer: NodeId): boolean {
-    const heldBytes = this.memoryByPeer.get(peer)?.bytes ?? 0;
+    const heldBytes = this.pending.get(peer)?.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
     return heldBytes < Math.min(HELD_BYTES_MAX, this.env.memory.repliesToPeers.limitBytes / 4);
-  }
-
-  private adjustHeldBytes(peer: NodeId, bytes: number): void {
-    const memory = this.memoryByPeer.get(peer) ?? new Reservation(this.env.memory.repliesToPeers);
-    this.memoryByPeer.set(peer, memory);
-    memory.resize(memory.bytes + bytes);
   }
 
   private scheduleSend(): void {
@@ -103,9 +95,14 @@ export class LargeReplies {
     this.isScheduled = false;
     for (const [to, replies] of [...this.pending]) {
       while (replies.length > 0 && this.isStreamWritable(to) && !this.scheduler.isTimeUp()) {
-        const pendingReply = replies.shift()!;
-        if (this.sendPart(to, pendingReply)) replies.push(pendingReply);
-        else this.finishReply(to, pendingReply);
+        // The peer holds every reply that has begun to arrive, so only the oldest and the smallest take turns.
+        const smallest = replies.reduce((a, b) => (b.bytes < a.bytes ? b : a));
+        for (const pendingReply of new Set([replies[0]!, smallest])) {
+          if (this.sendPart(to, pendingReply)) continue;
+          replies.splice(replies.indexOf(pendingReply), 1);
+          this.env.memory.repliesToPeers.add(-pendingReply.bytes);
+          this.onReplyFinished();
+        }
       }
       // Move this peer to the end of the map, so that the next iteration starts with another peer.
       this.pending.delete(to);
@@ -116,11 +113,6 @@ export class LargeReplies {
     if ([...this.pending.keys()].some((to) => this.isStreamWritable(to))) return this.scheduleSend();
     this.isScheduled = true;
     this.env.after(FULL_STREAM_POLL_MS, this.run);
-  }
-
-  private finishReply(to: NodeId, { bytes }: PendingReply): void {
-    this.adjustHeldBytes(to, -bytes);
-    this.onReplyFinished();
   }
 
   private isStreamWritable(to: NodeId): boolean {

@@ -106,6 +106,9 @@ function parseNumber(arg: Buffer | undefined): number {
 
 /** Returns whether the result of a read is a single reply for a client or a query, which may be replaced by an error. */
 export function acceptsErrorReply(body: Payload): boolean {
-  if (body.kind === 'step') return body.command.kind === 'search';
-  return body.kind === 'pipelined' && body.commands.length === 1;
+  return isSearch(body) || (body.kind === 'pipelined' && body.commands.length === 1);
+}
+
+export function isSearch(body: Payload | undefined): boolean {
+  return body?.kind === 'step' && body.command.kind === 'search';
 }

@@ -3,8 +3,8 @@
  * per event-loop iteration as its time budget allows.
  *
  * While too many large replies to a peer are unsent, that peer's reads wait. Other peers are still served. So
- * are that peer's writes, whose replies are short, unless a read from the same session is queued ahead of
- * them.
+ * are that peer's writes, whose replies are short, and its queries, which have a deadline and their own limits, unless
+ * a read from the same session is queued ahead of them.
  */
 
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
@@ -12,6 +12,7 @@ import type { NodeId } from '../../rpc/transport/transport.js';
 import { type MemoryAccount, Reservation } from '../../runtime/memory/account.js';
 import { invariant } from '../../util/assert.js';
 import { Queue } from '../../util/queue.js';
+import { isSearch, type Payload } from './payload.js';
 
 /** Approximate memory used by the objects of a decoded request, in addition to its message. */
 const REQUEST_OVERHEAD_BYTES = 512;
@@ -19,6 +20,7 @@ const REQUEST_OVERHEAD_BYTES = 512;
 interface SessionRequest {
   readonly session: string;
   readonly access: 'read' | 'write';
+  readonly body?: Payload;
 }
 
 export class PeerRequests<Request extends SessionRequest> {
@@ -108,6 +110,7 @@ export class PeerRequests<Request extends SessionRequest> {
  * they arrived.
  */
 class PeerQueue<Request extends SessionRequest> {
+  /** Writes and queries. */
   private readonly writes = new Queue<Waiting<Request>>();
   /** Reads, and the writes that must stay behind a read from the same session. */
   private readonly others = new Queue<Waiting<Request>>();
@@ -126,11 +129,11 @@ class PeerQueue<Request extends SessionRequest> {
   }
 
   add(request: Request, bytes: number): void {
-    const { access, session } = request;
+    const { access, session, body } = request;
     const queuedCount = this.sessions.get(session) ?? 0;
     const entry = { arrival: this.arrivalCount++, bytes, request };
     this.memory.resize(this.memory.bytes + bytes);
-    if (access === 'write' && queuedCount === 0) return this.writes.push(entry);
+    if ((access === 'write' || isSearch(body)) && queuedCount === 0) return this.writes.push(entry);
     this.sessions.set(session, queuedCount + 1);
     this.others.push(entry);
   }
