@@ -18,6 +18,7 @@ import { Coordinator, type SearchTable } from './coordinator.js';
 import type { Catalog } from './index/catalog.js';
 import { coversKey } from './index/definition.js';
 import { TIMEOUT_MS_MAX } from './query/sources.js';
+import { QueryLimiter } from './query-limiter.js';
 
 type Handler = (coordinator: Coordinator, input: ArgumentReader) => Promise<Reply>;
 
@@ -36,6 +37,7 @@ export interface TableSearch {
 export class SearchService {
   private readonly catalogs = new Map<number, Catalog>();
   private readonly cursors = new Cursors();
+  private limiter: QueryLimiter | undefined;
   private readonly handlers: Readonly<Record<SearchCommandName, Handler>> = {
     'ft.create': create,
     'ft.alter': alter,
@@ -46,11 +48,18 @@ export class SearchService {
     'ft.aliasadd': changeAlias('add'),
     'ft.aliasupdate': changeAlias('update'),
     'ft.aliasdel': changeAlias('delete'),
-    'ft.search': search,
-    'ft.aggregate': (coordinator, input) => aggregate(coordinator, input, this.cursors),
+    'ft.search': this.limited(search),
+    'ft.aggregate': this.limited((coordinator, input) => aggregate(coordinator, input, this.cursors)),
     'ft.cursor': (coordinator, input) => cursor(coordinator, input, this.cursors),
-    'ft.tagvals': tagValues,
+    'ft.tagvals': this.limited(tagValues),
   };
+
+  private limited(handler: Handler): Handler {
+    return (coordinator, input) => {
+      this.limiter ??= new QueryLimiter(coordinator.table.env);
+      return this.limiter.run(() => handler(coordinator, input));
+    };
+  }
 
   private async execute(table: SearchTable, name: SearchCommandName, args: Args): Promise<Reply> {
     const coordinator = new Coordinator(table, this.catalogs, args);

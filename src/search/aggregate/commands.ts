@@ -29,6 +29,10 @@ export async function aggregate(
   const budget = new Budget(table.env, request.query.timeoutMs, coordinator.memory);
   const source = await readSource(coordinator, name, request, budget);
   const result = await runPipeline(source, request.steps, budget);
+  // The reply repeats the names in every row. Counting them now means that no page of a cursor is lost for lack of memory.
+  await budget.forEach(result.rows, (row) => {
+    for (const property of row.keys()) budget.allocate(property.length);
+  });
   if (request.cursor === undefined) return rowsReply(result, budget);
   let bytes = 0;
   await budget.forEach(result.rows, (row) => {
@@ -70,8 +74,6 @@ async function rowsReply({ rows, total }: Aggregation, budget: Budget): Promise<
   const flat = [integer(total)];
   const results: Reply[] = [];
   await budget.forEach(rows, (row) => {
-    // The reply repeats the names in every row.
-    for (const name of row.keys()) budget.allocate(name.length);
     const properties = namedMap(Array.from(row, ([name, value]) => [name, valueReply(value)]));
     flat.push(properties);
     results.push(
