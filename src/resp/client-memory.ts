@@ -11,6 +11,8 @@ import type { Reply } from './reply.js';
 /** While an account is full, a client that holds part of it may transfer nothing for this long. */
 const STALL_MS_MAX = 3000;
 const STALL_CHECK_MS = 250;
+/** One check counts for no more than this, because the node itself may have been paused since the previous one. */
+const STALL_STEP_MS_MAX = 1000;
 /** The approximate size of the objects of a shared message or reply, and of each queue entry that refers to it. */
 const SHARED_OVERHEAD_BYTES = 512;
 const ENTRY_BYTES = 96;
@@ -19,7 +21,7 @@ export interface EvictableClient {
   bytesHeldIn(account: MemoryAccount): number;
   /** Grows as the client sends or reads. Undefined while the node is not waiting for the client. */
   readonly progress: number | undefined;
-  disconnect(reason: string): void;
+  disconnect(reason: string, isInput?: boolean): void;
 }
 
 export class ClientMemory {
@@ -32,8 +34,11 @@ export class ClientMemory {
   /** Reads that ran out of memory in a query or between nodes. */
   readonly retryQueue: WaitQueue;
   private readonly references = new Map<object, number>();
-  private readonly lastProgress = new WeakMap<EvictableClient, { progress: number; atMs: number }>();
-  private readonly nextCheckMs = new Map<MemoryAccount, number>();
+  private readonly lastProgress = new WeakMap<
+    EvictableClient,
+    { progress: number | undefined; stalledMs: number }
+  >();
+  private readonly lastCheckMs = new Map<MemoryAccount, number>();
 
   constructor(private readonly env: Pick<Env, 'after' | 'monotonicMs' | 'memory'>) {
     this.accounts = env.memory;
@@ -69,15 +74,17 @@ export class ClientMemory {
 
   evictStalled(account: MemoryAccount): void {
     const atMs = this.env.monotonicMs();
-    if (atMs < (this.nextCheckMs.get(account) ?? atMs)) return;
-    this.nextCheckMs.set(account, atMs + STALL_CHECK_MS);
+    const elapsedMs = atMs - (this.lastCheckMs.get(account) ?? Number.NEGATIVE_INFINITY);
+    if (elapsedMs < STALL_CHECK_MS) return;
+    this.lastCheckMs.set(account, atMs);
     for (const client of this.clients) {
+      if (client.bytesHeldIn(account) <= SMALL_BYTES) continue;
       const { progress } = client;
       const last = this.lastProgress.get(client);
-      if (progress === undefined) this.lastProgress.delete(client);
-      else if (last?.progress !== progress) this.lastProgress.set(client, { progress, atMs });
-      else if (atMs - last.atMs >= STALL_MS_MAX && client.bytesHeldIn(account) > SMALL_BYTES)
-        client.disconnect(account.reject());
+      const isStalled = progress !== undefined && last?.progress === progress;
+      const stalledMs = isStalled ? last.stalledMs + Math.min(elapsedMs, STALL_STEP_MS_MAX) : 0;
+      this.lastProgress.set(client, { progress, stalledMs });
+      if (stalledMs >= STALL_MS_MAX) client.disconnect(account.reject(), account === this.accounts.input);
     }
   }
 }

@@ -36,7 +36,7 @@ import type { PendingReply } from './output-queue.js';
 import { OutputQueue } from './output-queue.js';
 import { ProtocolError, RequestParser } from './parser.js';
 import { error, type Reply } from './reply.js';
-import { completionBytes, type Repeat, ReplyAdmission } from './reply-admission.js';
+import { completionBytes, isOutOfMemory, type Repeat, ReplyAdmission } from './reply-admission.js';
 import type { BatchedClient } from './reply-batcher.js';
 import type { ReplySharing } from './reply-sharing.js';
 import { ReplyWriter } from './writer.js';
@@ -56,7 +56,9 @@ type State = 'open' | 'closing' | 'closed';
  */
 const READ_AHEAD_BYTES = 131_072;
 /** The replies to writes cannot wait or fail. They may fill their account to this multiple of its limit. */
-const OVERDRAFT_FACTOR = 2;
+const OVERDRAFT_FACTOR = 3;
+/** How often a read that finds too little memory is repeated. */
+const REPEATS_MAX = 2;
 
 export class Connection implements EvictableClient {
   readonly id: number;
@@ -66,7 +68,7 @@ export class Connection implements EvictableClient {
   bytesReceived = 0;
   requests = 0;
   /** Set by the handler. Returns undefined unless the request has no effects. */
-  findRepeat: ((argv: Buffer[]) => Repeat | undefined) | undefined;
+  findRepeat: ((argv: Buffer[], hasFailed: boolean) => Repeat | undefined) | undefined;
 
   private readonly handler: RequestHandler;
   private readonly scheduler: FairScheduler;
@@ -379,24 +381,40 @@ export class Connection implements EvictableClient {
     this.dispatching = pending;
     const flow = this.handler.execute(argv, (completion) => {
       if (largeRequest !== undefined) this.input.release(largeRequest);
-      this.admitReply(pending, argv, completion, sequence === this.requests);
+      this.admitReply(pending, argv, completion, sequence === this.requests ? 0 : REPEATS_MAX);
     });
     this.dispatching = undefined;
     if (flow === 'hold' && !pending.isComplete) this.blockingReply = pending;
   }
 
-  private admitReply(pending: PendingReply, argv: Buffer[], completion: Completion, isLast: boolean): void {
+  private admitReply(pending: PendingReply, argv: Buffer[], completion: Completion, repeats: number): void {
     if (this.state === 'closed') return;
     const bytes = completionBytes(completion);
-    const repeat = this.admission.admits(completion, bytes, isLast) ? undefined : this.findRepeat?.(argv);
+    const hasFailed = isOutOfMemory(completion);
+    const isFinal = hasFailed
+      ? repeats === REPEATS_MAX
+      : this.admission.admits(completion, bytes, repeats === 0);
+    const repeat = isFinal ? undefined : this.findRepeat?.(argv, hasFailed);
     if (repeat === undefined) this.completeRequest(pending, completion, bytes);
-    else if (isLast) this.repeatLater(pending, bytes, repeat);
-    else this.completeRequest(pending, this.admission.reject());
+    else if (repeats === REPEATS_MAX) this.completeRequest(pending, this.admission.reject());
+    else this.repeatLater(pending, argv, bytes, repeat, repeats + 1);
   }
 
-  private repeatLater(pending: PendingReply, bytes: number, repeat: Repeat): void {
+  private repeatLater(
+    pending: PendingReply,
+    argv: Buffer[],
+    bytes: number,
+    repeat: Repeat,
+    repeats: number,
+  ): void {
     this.blockingReply = pending;
-    this.admission.retry(bytes, repeat, (completion) => this.completeRequest(pending, completion));
+    this.admission.wait(bytes, (hasPermit) => {
+      if (!hasPermit) return this.completeRequest(pending, this.admission.reject());
+      repeat((completion) => {
+        this.admission.leaveQueue?.();
+        this.admitReply(pending, argv, completion, repeats);
+      });
+    });
   }
 
   private completeRequest(
@@ -460,8 +478,8 @@ export class Connection implements EvictableClient {
     this.markClosed();
   }
 
-  disconnect(reason: string): void {
-    this.options.onOutputLimit?.(this, reason);
+  disconnect(reason: string, isInput = false): void {
+    this.options.onOutputLimit?.(this, reason, isInput);
     this.kill();
   }
 
@@ -469,7 +487,7 @@ export class Connection implements EvictableClient {
     this.state = 'closed';
     this.outgoing.clear();
     this.input.close();
-    this.admission.close();
+    this.admission.leaveQueue?.();
     this.options.memory.clients.delete(this);
     this.blockingReply = undefined;
     this.parser.clear();

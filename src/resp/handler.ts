@@ -64,7 +64,7 @@ export interface ConnectionOptions {
   /** May be shared by all connections of a process. */
   readonly writer?: ReplyWriter;
   /** Called before a client is disconnected for leaving too much output unread. */
-  readonly onOutputLimit?: (connection: ClientStats, reason: string) => void;
+  readonly onOutputLimit?: (connection: ClientStats, reason: string, isInput: boolean) => void;
 }
 
 export interface ClientStats {

@@ -9,7 +9,8 @@ import { estimateReplyBytes } from './encoder.js';
 import type { Completion, ReplyCallback } from './handler.js';
 import { error, type Reply } from './reply.js';
 
-const RETRIES_MAX = 2;
+/** Reads that cannot wait, or have waited already, may fill the account to this multiple of its limit. */
+const OVERDRAFT_FACTOR = 1.5;
 
 /** Runs a request again. */
 export type Repeat = (respond: ReplyCallback) => void;
@@ -18,13 +19,13 @@ export function completionBytes(completion: Completion): number {
   return completion.kind === 'close' || completion.kind === 'noReply' ? 0 : estimateReplyBytes(completion);
 }
 
-function isOutOfMemory(completion: Completion): boolean {
+export function isOutOfMemory(completion: Completion): boolean {
   return completion.kind === 'error' && completion.text.startsWith(OUT_OF_MEMORY_PREFIX);
 }
 
 export class ReplyAdmission {
-  private leaveQueue: (() => void) | undefined;
-  private isClosed = false;
+  /** Stops waiting, or returns the permit. */
+  leaveQueue: (() => void) | undefined;
 
   constructor(
     private readonly shared: ClientMemory,
@@ -32,19 +33,14 @@ export class ReplyAdmission {
   ) {}
 
   admits(completion: Completion, bytes: number, mayWait: boolean): boolean {
-    if (bytes <= SMALL_BYTES) return !(mayWait && isOutOfMemory(completion));
-    if (this.shared.isCharged(completion as Reply)) return true;
-    return this.fits(bytes) && !(mayWait && this.shared.replyQueue.isBlocked);
+    if (bytes <= SMALL_BYTES || this.shared.isCharged(completion as Reply)) return true;
+    if (mayWait) return this.fits(bytes) && !this.shared.replyQueue.isBlocked;
+    const { usedBytes, limitBytes } = this.shared.accounts.replies;
+    return this.fits(bytes) || usedBytes + bytes <= OVERDRAFT_FACTOR * limitBytes;
   }
 
-  /** Repeats a read whose result, of the given size, was not admitted. */
-  retry(bytes: number, repeat: Repeat, respond: ReplyCallback, retries = 1): void {
-    const done: ReplyCallback = (completion) => {
-      this.leaveQueue?.();
-      if (this.isClosed || !isOutOfMemory(completion) || retries === RETRIES_MAX) respond(completion);
-      else this.retry(0, repeat, respond, retries + 1);
-    };
-    const run = (hasPermit: boolean): void => (hasPermit ? repeat(done) : respond(this.reject()));
+  /** Waits for a permit to repeat a read whose result had the given size. */
+  wait(bytes: number, run: (hasPermit: boolean) => void): void {
     const { replyQueue, retryQueue } = this.shared;
     this.leaveQueue =
       bytes > SMALL_BYTES
@@ -56,11 +52,6 @@ export class ReplyAdmission {
     const { replies } = this.shared.accounts;
     this.shared.evictStalled(replies);
     return error(replies.reject());
-  }
-
-  close(): void {
-    this.isClosed = true;
-    this.leaveQueue?.();
   }
 
   private fits(bytes: number): boolean {

@@ -264,13 +264,16 @@ export class RespServer {
         scheduler: this.scheduler,
         memory: this.options.memory,
         writer: this.writer,
-        onOutputLimit: ({ id, remoteAddress, unsentBytes }, reason) =>
-          env.log.warn('disconnected client with too much unread output', {
-            id,
-            from: remoteAddress,
-            unsentBytes,
-            why: reason,
-          }),
+        onOutputLimit: ({ id, remoteAddress, unsentBytes }, reason, isInput) =>
+          env.log.warn(
+            `disconnected client with ${isInput ? 'an incomplete request' : 'too much unread output'}`,
+            {
+              id,
+              from: remoteAddress,
+              unsentBytes,
+              why: reason,
+            },
+          ),
       },
       open,
     );

@@ -58,7 +58,7 @@ test('a large read waits in order until a stuck client is evicted, and a small o
 
 test('a read fails if no memory becomes free, or if a later request has started', async () => {
   const { memory, connect, pass, close } = createNode();
-  memory.replies.add(10 * MB);
+  memory.replies.add(15 * MB);
   const [waiting, pipelined] = [connect(`read ${MB}\r\n`), connect('slow\r\nwrite 0\r\n')];
   pipelined.requests[0]!.reply(replyOf(MB));
   assert.ok(connect(`write ${MB}\r\n`).stream.text.length > MB, 'the reply to a write is never replaced');
@@ -66,7 +66,7 @@ test('a read fails if no memory becomes free, or if a later request has started'
   assert.match(pipelined.stream.text, /^-OOM .*\r\n\$0/);
   await pass(10_100);
   assert.match(waiting.stream.text, /^-OOM /);
-  memory.replies.add(-10 * MB);
+  memory.replies.add(-15 * MB);
   assert.ok(
     connect(`read ${15 * MB}\r\n`).stream.text.length > 15 * MB,
     'a single reply may exceed the limit',
@@ -107,5 +107,19 @@ test('incomplete requests that fill the account all complete', async () => {
     sender.send(`${half}\r\n`);
     sender.requests[0]!.reply(OK);
   }
+  close();
+});
+
+test('a pipelined read may overdraw the account, and a repeated read is admitted again', async () => {
+  const { memory, connect, pass, close } = createNode();
+  memory.replies.add(10 * MB);
+  const [pipelined, repeated] = [connect('slow\r\nwrite 0\r\n'), connect(`slow ${8 * MB}\r\n`)];
+  pipelined.requests[0]!.reply(replyOf(MB));
+  repeated.requests[0]!.reply(error(memory.repliesToPeers.reject()));
+  await pass(100);
+  assert.deepEqual([pipelined.stream.text.length > MB, repeated.stream.text.length], [true, 0]);
+  memory.replies.add(-10 * MB);
+  await pass(100);
+  assert.ok(repeated.stream.text.length > 8 * MB);
   close();
 });

@@ -43,9 +43,9 @@ export const searchCommands = COMMANDS.map(
   }),
 );
 
-/** Returns whether the command is a query that leaves no cursor behind. */
-export function isRepeatableQuery({ name }: LocalCommand, args: Args): boolean {
-  if (name === 'ft.aggregate') return !args.some((arg) => isKeyword(arg, 'withcursor'));
+/** Returns whether the command is a query that has left no cursor behind. */
+export function isRepeatableQuery({ name }: LocalCommand, args: Args, hasFailed: boolean): boolean {
+  if (name === 'ft.aggregate') return hasFailed || !args.some((arg) => isKeyword(arg, 'withcursor'));
   return name === 'ft.search' || name === 'ft.tagvals';
 }
 

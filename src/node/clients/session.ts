@@ -107,7 +107,7 @@ export class ClientSession implements Session, RequestHandler {
     this.pubsub = new PubSubClient(deps, connection, () => this.queue, this.context);
     onPermissionsChanged();
     deps.view.clients.add(this);
-    connection.findRepeat = (argv) => this.findRepeat(argv);
+    connection.findRepeat = (argv, hasFailed) => this.findRepeat(argv, hasFailed);
   }
 
   // --- Request path ----------------------------------------------------------------------------------------
@@ -154,11 +154,11 @@ export class ClientSession implements Session, RequestHandler {
   }
 
   /** A tracked read is not repeated, because an invalidation may have ended the tracking of its keys. */
-  private findRepeat(argv: Args): Repeat | undefined {
+  private findRepeat(argv: Args, hasFailed: boolean): Repeat | undefined {
     const request = resolveCommand(argv);
     if (request.kind === 'rejected' || this.transaction.isOpen) return undefined;
     const { spec } = request;
-    if ('local' in spec && isRepeatableQuery(spec, argv))
+    if ('local' in spec && isRepeatableQuery(spec, argv, hasFailed))
       return (respond) => void this.runLocalCommand(spec, argv, respond);
     if (!isRead(spec) || spec.flags.includes('blocking') || this.pubsub.tracking.state !== undefined)
       return undefined;
