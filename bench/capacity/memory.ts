@@ -31,6 +31,7 @@ export async function runMemory(args: readonly string[]): Promise<Verdict> {
     await prepare(cluster);
     report.line(`loaded the data in ${process.uptime().toFixed(0)} s`);
     const pids = cluster.pids();
+    const electionsBefore = await countElections(cluster);
     const signal = AbortSignal.timeout(1000 * Number(values.seconds));
     setMaxListeners(0, signal);
     await Promise.all([runClients(cluster, signal, report), moveReplica(cluster, signal)]);
@@ -44,6 +45,8 @@ export async function runMemory(args: readonly string[]): Promise<Verdict> {
       ['sent', 'received'].map((way) => cluster.metric(1, `talus_snapshots_${way}_total`)),
     );
     report.atLeast('node 1 sent or received', transfers[0]! + transfers[1]!, 1, 'snapshots');
+    const elections = (await countElections(cluster)) - electionsBefore;
+    report.check(`${elections} elections`, elections === 0);
   } finally {
     await cluster.stop();
   }
@@ -79,21 +82,19 @@ async function runClients(cluster: TalusCluster, signal: AbortSignal, report: Re
   await Promise.all(runs);
 }
 
+async function countElections(cluster: TalusCluster): Promise<number> {
+  return (await cluster.metrics('talus_elections_total')).reduce((sum, count) => sum + count);
+}
+
 /** A move from a node that does not have the replica is rejected, and has no effect. */
 async function moveReplica(cluster: TalusCluster, signal: AbortSignal): Promise<void> {
-  for (let [from, to] = [3, 1]; !signal.aborted; [from, to] = [to, 3 - to])
-    await cluster.talus(
-      'slot',
-      'move',
-      'moved',
-      '0',
-
-      `node-${from}`,
-
-      `node-${to}`,
-      '--timeout',
-      '30',
-    );
+  const moves = [
+    ['node-3', 'node-1'],
+    ['node-1', 'node-2'],
+    ['node-2', 'node-1'],
+  ];
+  for (let count = 0; !signal.aborted; count++)
+    await cluster.talus('slot', 'move', 'moved', '0', ...moves[count % moves.length]!, '--timeout', '60');
 }
 
 async function accountPeaks(cluster: TalusCluster, node: number): Promise<string> {
