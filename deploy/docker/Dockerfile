@@ -17,6 +17,7 @@ RUN ln -s ../lib/node_modules/talus/bin/talus.js /usr/local/bin/talus && install
 # file. The default `data-dir` is under the working directory, and therefore in the volume.
 ENV MALLOC_ARENA_MAX=10
 # Use transparent huge pages for multi-megabyte values, if the host supports them.
+# For a node with up to 1 GiB of memory, use glibc.malloc.mmap_threshold=131072 instead.
 ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 
 USER node

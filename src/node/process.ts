@@ -85,6 +85,7 @@ import { Presence } from './presence.js';
 import { createLoadHandler } from './replicas/load-handler.js';
 import type { NodeRuntime } from './runtime.js';
 import { requirePorts, requireUnlockedEngine } from './startup-checks.js';
+import type { LiveSettings } from './stats/live-settings.js';
 import type { ProcessStats } from './stats/process-stats.js';
 import type { Counters } from './stats/rates.js';
 import { SpanExporter } from './stats/span-exporter.js';
@@ -250,13 +251,7 @@ class NodeProcess {
     const { config, env } = this;
     const stats = this.stats();
     const statsEnv = { ...env, monotonicMs: awakeMs, cachedMonotonicMs: cachedAwakeMs };
-    const view = createNodeServices(
-      () => this.node,
-      config,
-      stats,
-      statsEnv,
-      ({ logLevel }) => this.setLogLevel(logLevel),
-    );
+    const view = createNodeServices(() => this.node, config, stats, statsEnv, this.applySettings);
     const disk = diskStats(config.dataDir, awakeMs);
     const node = (): Node => this.node;
     this.activity = new ActivityReader({ env, view, stats, disk, monotonicMs: awakeMs, node, storage: node });
@@ -560,6 +555,13 @@ class NodeProcess {
       ? withProtectedMode(session, this.sessionDeps)
       : session;
   }
+
+  private readonly applySettings = (settings: LiveSettings): void => {
+    const { logLevel, subscriberOutputBufferMax, trackingTableMaxKeys } = settings;
+    const config = { ...this.config, subscriberOutputBufferMax, trackingTableMaxKeys };
+    this.setLogLevel(logLevel);
+    limitAccounts(this.env.memory, config, memoryLimits());
+  };
 
   private connections(): number {
     return this.servers.reduce((sum, server) => sum + server.connectionCount, 0);

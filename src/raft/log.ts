@@ -93,6 +93,10 @@ export class RaftLog {
     return this.term(this.lastIndex)!;
   }
 
+  get cachedBytes(): number {
+    return this.cache.bytes;
+  }
+
   /** The first index held in memory. Older retained entries must be loaded from disk. */
   get firstCachedIndex(): Index {
     return this.cache.first;

@@ -100,6 +100,11 @@ export class Raft implements RaftCore {
     return this.state.log.commitIndex;
   }
 
+  /** The size of the log entries that are held in memory. */
+  get cachedBytes(): number {
+    return this.state.log.cachedBytes;
+  }
+
   /** The progress of the other members. Empty unless this member is the leader. */
   get peers(): readonly PeerProgress[] {
     if (this.role.kind !== 'leader') return [];

@@ -45,7 +45,7 @@ export class ScriptRunner {
       if (isLimitError(thrown)) throw new CommandError(limitMessage);
       throw thrown;
     } finally {
-      sandbox.shrink();
+      sandbox.shrink(this.memory.scripts.limitBytes);
       // The VM's memory is only recorded, because a script must have the same result on every replica.
       const { length } = sandbox.host.vm.memory;
       this.memory.scripts.add(length - this.memoryBytes);

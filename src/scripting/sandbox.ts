@@ -18,10 +18,6 @@ import { captureFullImage, captureSharedImage, type MemoryImage, restoreImage } 
 
 /** A script that needs more memory than this is aborted. */
 const MEMORY_BYTES_MAX = 256 * 1_048_576;
-/**
- * WebAssembly memory never shrinks, so a VM that has grown beyond this size is replaced after the run.
- */
-const RETAINED_MEMORY_BYTES_MAX = 64 * 1_048_576;
 const COLLECT_GARBAGE = 2;
 
 export class Sandbox {
@@ -56,8 +52,9 @@ export class Sandbox {
     return host.vm;
   }
 
-  shrink(): void {
-    if (this.host.vm.memory.length > RETAINED_MEMORY_BYTES_MAX) this.host.vm = this.newVm();
+  /** WebAssembly memory never shrinks, so a VM that has grown beyond `bytesMax` is replaced. */
+  shrink(bytesMax: number): void {
+    if (this.host.vm.memory.length > bytesMax) this.host.vm = this.newVm();
   }
 
   /** Captures the VM's memory as an image that `reset` can restore. */

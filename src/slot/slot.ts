@@ -29,6 +29,7 @@ import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
 import type { ConfigurationChange, EntryLoad, RaftSettings, RaftStatus, Ready } from '../raft/ready.js';
 import { type Env, isLoopBudgetSpent } from '../runtime/env.js';
+import { Reservation } from '../runtime/memory/account.js';
 import type { BinlogEntry, RecoveredReplica } from '../storage/binlog/binlog.js';
 import { invariant } from '../util/assert.js';
 import { pushAll } from '../util/lists.js';
@@ -105,6 +106,7 @@ export class Slot<R>
   /** Applies entries before they are committed. Set only for async groups. */
   private readonly earlyApply: EarlyApply | undefined;
   readonly logRetention: LogRetention;
+  private readonly logMemory: Reservation;
   private readonly tailExpiry: TailExpiry;
 
   /** Index of the last entry whose changes are in the storage engine. */
@@ -138,6 +140,7 @@ export class Slot<R>
     this.durableIndex = applied.index;
     this.stored = meta && { stateId: state.stateId, meta };
     this.logRetention = new LogRetention(settings.logTailBytes, () => shared.slotCount, recovered);
+    this.logMemory = new Reservation(env.memory.raftLog);
     this.clock = new SlotClock(env, deps.peers.clusterTime);
     if (meta !== undefined) this.clock.observe(meta.timeMs);
     this.loader = new Loader(this, state);
@@ -324,6 +327,7 @@ export class Slot<R>
     if (this.maySplitOrMerge) this.splitMerge.afterApply();
     if (this.installer.isPending) this.installer.advance(batch.records, batch.afterSave);
     this.serving.serveReady();
+    if (!this.isClosed) this.logMemory.resize(this.raft.cachedBytes);
     this.updateTickDue();
   }
 
@@ -400,6 +404,7 @@ export class Slot<R>
     this.installer.close();
     this.serving.close();
     this.loader.close();
+    this.logMemory.release();
   }
 
   /** Schedules the slot for the scheduler's next pass. */

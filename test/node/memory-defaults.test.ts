@@ -1,4 +1,5 @@
 /** Tests that the default memory budgets follow the memory of the container or host. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memoryPercent, v8Flags } from '../../src/cli/start/child-processes.js';
@@ -6,12 +7,14 @@ import { dirtyBytesLimit, MIB, nodeConfigSchema } from '../../src/node/config/co
 import { memoryDefaults, peerStreamBytesMax } from '../../src/node/config/memory-defaults.js';
 import {
   heapShortfallBytes,
+  limitAccounts,
   openTablesMax,
   transportLimits,
   writeBufferBytes,
 } from '../../src/node/config/memory-limits.js';
 import { defaultLimits } from '../../src/rpc/transport/limits.js';
 import { loadConfig } from '../../src/runtime/config.js';
+import { MemoryTree } from '../../src/runtime/memory/tree.js';
 import { memoryLimits } from '../../src/runtime/memory-limit.js';
 
 const LARGEST = nodeConfigSchema.parse({});
@@ -73,4 +76,14 @@ test('the nodes of `talus start` divide the memory and the heap', () => {
   assert.deepEqual(heapFlags(2048), ['--initial-old-space-size=64', '--max-old-space-size=512']);
   assert.deepEqual(heapFlags(2048, '--max-old-space-size=900'), ['--initial-old-space-size=64']);
   assert.deepEqual(heapFlags(32_768), ['--initial-old-space-size=128']);
+});
+
+test('an account never undercuts a setting', () => {
+  const limits = { totalBytes: 512 * MIB, heapBytes: 256 * MIB };
+  for (const config of [LARGEST, { ...LARGEST, ...memoryDefaults(limits) }]) {
+    const memory = new MemoryTree();
+    limitAccounts(memory, { ...config, poolBytes: 16 * MIB }, limits);
+    assert.ok(memory.subscribers.limitBytes >= config.subscriberOutputBufferMax);
+    assert.ok(memory.tracking.limitBytes >= 250 * config.trackingTableMaxKeys);
+  }
 });

@@ -166,3 +166,23 @@ test('the transient records of a huge read are dropped as soon as it completes',
   await harness.read(cold);
   assert.ok(harness.countCached(cold) < 100, `${harness.countCached(cold)} cached keys`);
 });
+
+test('a full pool shrinks when another account needs its memory', async () => {
+  const harness = await PoolHarness.create();
+  const names = keyNames('key', 2 * POOL_KEYS);
+  await harness.insert(names);
+  for (let at = 0; at < 2 * names.length; at += 100) await harness.read(names.slice(at / 2, at / 2 + 100));
+  const { memory } = harness.member.slot.env;
+  const fullBytes = memory.pool.usedBytes;
+  memory.root.limitBytes = memory.root.usedBytes;
+  memory.queries.set(fullBytes / 2);
+  await harness.group.clock.pass(0);
+  assert.ok(
+    fullBytes > 0 && !memory.root.isOverLimit,
+    `${memory.pool.usedBytes} of ${fullBytes} bytes are left`,
+  );
+  await harness.run('write', 'pipelined', ['set a b']);
+  assert.ok(memory.raftLog.usedBytes > 0);
+  harness.member.slot.close();
+  assert.equal(memory.raftLog.usedBytes + memory.pool.usedBytes, 0);
+});

@@ -345,7 +345,7 @@ export class GroupHarness {
       settings,
       shared: {
         slotCount: 1,
-        pool: new SharedPool(settings),
+        pool: new SharedPool(settings, env.memory),
         isActiveExpiryEnabled: true,
         stats: emptyPoolStats(),
       },

@@ -16,7 +16,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { packageRoot } from '../../rpc/grpc/package-root.js';
-import { SMALL_NODE_BYTES_MAX } from '../../runtime/memory/garbage-monitor.js';
+import { SMALL_NODE_BYTES_MAX, SMALL_NODE_GLIBC_TUNABLES } from '../../runtime/memory/garbage-monitor.js';
 import { type MemoryLimits, memoryLimits } from '../../runtime/memory-limit.js';
 
 /**
@@ -31,8 +31,6 @@ const MALLOC_ARENA_MAX = '10';
  * a 60 MB value is copied many times while it is processed (docs/reference/performance.md).
  */
 const GLIBC_TUNABLES = 'glibc.malloc.hugetlb=1';
-/** A node with little memory instead returns every large buffer to the system as soon as it is freed. */
-const SMALL_NODE_GLIBC_TUNABLES = 'glibc.malloc.mmap_threshold=131072';
 
 /**
  * Total number of libuv threads for all processes on this machine. These threads read from the storage engine
@@ -220,14 +218,16 @@ export class ChildProcesses {
     const percent = this.supervision === undefined ? this.environment.TALUS_MEMORY_PERCENT : undefined;
     const share = Number(percent ?? memoryPercent(this.processCount, this.supervision?.memoryPercent)) / 100;
     const isSmall = share * memoryLimits().totalBytes <= SMALL_NODE_BYTES_MAX;
+    // The image and the systemd unit set the default too, so only another value is the operator's choice.
+    const tunables = this.environment.GLIBC_TUNABLES ?? GLIBC_TUNABLES;
     return spawn(process.execPath, [...this.flags, join(packageRoot(), 'bin', 'talus.js'), ...args], {
       stdio: ['pipe', 'ignore', 'pipe', ...(this.supervision === undefined ? [] : ['ipc' as const])],
       env: {
         MALLOC_ARENA_MAX,
-        GLIBC_TUNABLES: isSmall ? SMALL_NODE_GLIBC_TUNABLES : GLIBC_TUNABLES,
         UV_THREADPOOL_SIZE: `${diskWorkers(this.processCount)}`,
         TALUS_MEMORY_PERCENT: `${memoryPercent(this.processCount)}`,
         ...this.environment,
+        GLIBC_TUNABLES: isSmall && tunables === GLIBC_TUNABLES ? SMALL_NODE_GLIBC_TUNABLES : tunables,
         TALUS_STOP_WITH_STDIN: '1',
         TALUS_STOPPED_BY_PARENT: '1',
       },

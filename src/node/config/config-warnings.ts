@@ -2,6 +2,7 @@
 
 import { isWildcard } from '../../rpc/placement/manager-addresses.js';
 import type { Env } from '../../runtime/env.js';
+import { SMALL_NODE_BYTES_MAX, SMALL_NODE_GLIBC_TUNABLES } from '../../runtime/memory/garbage-monitor.js';
 import { memoryLimits } from '../../runtime/memory-limit.js';
 import { MIB, type NodeConfig } from './config.js';
 import { NODE_BYTES_MIN, nodeMemoryBytes } from './memory-defaults.js';
@@ -12,6 +13,7 @@ export function logConfigWarnings(config: NodeConfig, env: Pick<Env, 'log'>): vo
   const memoryBytes = nodeMemoryBytes(limits, config.memoryPercent);
   env.log.info('memory budget', { memoryBytes, heapBytes: limits.heapBytes, poolBytes: config.poolBytes });
   warnIfMemoryLow(config, memoryBytes, env);
+  warnIfMallocUntuned(memoryBytes, env);
   warnIfHeapTooSmall(config, limits.heapBytes, memoryBytes, env);
   warnIfWildcardAdvertised(config, env);
 }
@@ -39,6 +41,13 @@ function warnIfMemoryLow({ poolBytes }: NodeConfig, memoryBytes: number, env: Pi
     poolBytes,
     remedy: neededBytes > NODE_BYTES_MIN ? `${remedy}, or lower pool-bytes` : remedy,
   });
+}
+
+function warnIfMallocUntuned(memoryBytes: number, env: Pick<Env, 'log'>): void {
+  const isTuned = process.platform !== 'linux' || process.env.GLIBC_TUNABLES?.includes('mmap_threshold');
+  if (isTuned || memoryBytes > SMALL_NODE_BYTES_MAX) return;
+  const remedy = `set GLIBC_TUNABLES=${SMALL_NODE_GLIBC_TUNABLES}`;
+  env.log.warn('the allocator retains freed memory, which a small node may need', { memoryBytes, remedy });
 }
 
 function warnIfHeapTooSmall(

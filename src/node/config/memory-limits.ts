@@ -6,7 +6,10 @@ import { defaultLimits, type TransportLimits } from '../../rpc/transport/limits.
 import type { MemoryTree } from '../../runtime/memory/tree.js';
 import type { MemoryLimits } from '../../runtime/memory-limit.js';
 import { dirtyBytesLimit, MIB, type NodeConfig } from './config.js';
-import { accountedBytesMax, heapOverheadBytes, nodeMemoryBytes } from './memory-defaults.js';
+import { accountedBytesMax, heapOverheadBytes, memoryDefaults, nodeMemoryBytes } from './memory-defaults.js';
+
+/** The approximate memory of a key that one client tracks. */
+const TRACKED_KEY_BYTES = 256;
 
 /**
  * Sets the limits of a node's accounts. They add up to more than the node's limit, so that a workload can use what the
@@ -24,17 +27,20 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
   memory.writeBuffer.limitBytes = dirtyBytesLimit(config);
   memory.vectorIndexes.limitBytes = totalBytes / 2;
   memory.accessHistory.limitBytes = totalBytes / 8;
-  memory.queries.limitBytes = heapBytes / 2;
+  memory.replies.limitBytes = heapBytes / 4;
+  memory.scripts.limitBytes = Math.min(memory.scripts.limitBytes, totalBytes / 4);
   for (const account of [memory.repliesToPeers, memory.repliesFromPeers]) account.limitBytes = totalBytes / 4;
-  for (const account of [memory.replies, memory.transactions]) account.limitBytes = heapBytes / 4;
-  for (const account of [
-    memory.input,
-    memory.subscribers,
-    memory.tracking,
-    memory.cursors,
-    memory.peerRequests,
-  ])
+  for (const account of [memory.queries, memory.transactions]) account.limitBytes = heapBytes / 2;
+  for (const account of [memory.input, memory.cursors, memory.peerRequests])
     account.limitBytes = heapBytes / 6;
+  // An account never undercuts its setting. If the operator has raised the setting, only the setting applies.
+  const defaults = memoryDefaults(limits, memoryPercent);
+  const limitFor = (setting: keyof typeof defaults, unitBytes: number): number =>
+    config[setting] > defaults[setting]
+      ? Number.POSITIVE_INFINITY
+      : Math.max(heapBytes / 6, config[setting] * unitBytes);
+  memory.subscribers.limitBytes = limitFor('subscriberOutputBufferMax', 1);
+  memory.tracking.limitBytes = limitFor('trackingTableMaxKeys', TRACKED_KEY_BYTES);
   for (const account of [memory.scriptCache, memory.pubsubBacklog])
     account.limitBytes = Math.min(account.limitBytes, totalBytes / 16);
 }

@@ -8,6 +8,8 @@ import type { Env, Timer } from '../env.js';
 
 /** A larger node has room for V8's own policy, and a forced collection would pause it for too long. */
 export const SMALL_NODE_BYTES_MAX = 1024 * 1024 * 1024;
+/** Makes glibc return every large buffer to the system as soon as it is freed. It is read when the process starts. */
+export const SMALL_NODE_GLIBC_TUNABLES = 'glibc.malloc.mmap_threshold=131072';
 const RESIDENT_SHARE_MAX = 0.8;
 const GARBAGE_SHARE_MAX = 1 / 16;
 const BUSY_CHECK_MS = 10;
@@ -22,19 +24,24 @@ function allocatedBytes(): number {
 export function monitorGarbage(env: Pick<Env, 'after'>, limitBytes: number): Timer | undefined {
   if (limitBytes > SMALL_NODE_BYTES_MAX) return undefined;
   setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
+  // Otherwise, dead Buffers are freed only when a background thread gets a core.
+  setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+  const collect = runInNewContext('gc') as (options?: { type: 'minor' }) => void;
   let lastBytes = allocatedBytes();
   let liveBytes = lastBytes;
+  const exceeds = (garbageShare: number): boolean =>
+    allocatedBytes() - liveBytes > garbageShare * limitBytes &&
+    process.memoryUsage.rss() > RESIDENT_SHARE_MAX * limitBytes;
   const check = (): void => {
     const bytes = allocatedBytes();
-    // Buffers are freed a moment after a collection, so the lowest value since then is the best estimate.
     liveBytes = Math.min(liveBytes, bytes);
-    if (
-      bytes - liveBytes > GARBAGE_SHARE_MAX * limitBytes &&
-      process.memoryUsage.rss() > RESIDENT_SHARE_MAX * limitBytes
-    ) {
-      collect();
-      liveBytes = allocatedBytes();
+    if (exceeds(GARBAGE_SHARE_MAX)) {
+      // Most Buffers die young, and a minor collection is far shorter than a full one.
+      collect({ type: 'minor' });
+      if (exceeds(0.75 * GARBAGE_SHARE_MAX)) {
+        collect();
+        liveBytes = allocatedBytes();
+      }
     }
     timer = env.after(Math.abs(bytes - lastBytes) < IDLE_BYTES_MAX ? IDLE_CHECK_MS : BUSY_CHECK_MS, check);
     lastBytes = bytes;

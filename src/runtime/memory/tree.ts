@@ -1,6 +1,7 @@
 /** The memory accounts of a node. `node/config/memory-limits.ts` derives their limits from the settings. */
 import { MemoryAccount } from './account.js';
 
+const SCRIPTS_BYTES_MAX = 64 * 1024 * 1024;
 const SCRIPT_CACHE_BYTES_MAX = 64 * 1024 * 1024;
 const PUBSUB_BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -20,7 +21,8 @@ export class MemoryTree {
   readonly root = new MemoryAccount('node');
   readonly pool = new MemoryAccount('pool', this.root);
   readonly writeBuffer = new MemoryAccount('write-buffer', this.root);
-  readonly scripts = new MemoryAccount('scripts', this.root);
+  readonly raftLog = new MemoryAccount('raft-log', this.root);
+  readonly scripts = new MemoryAccount('scripts', this.root, SCRIPTS_BYTES_MAX);
   readonly scriptCache = new MemoryAccount('script-cache', this.root, SCRIPT_CACHE_BYTES_MAX);
   readonly vectorIndexes = new MemoryAccount('vector-indexes', this.root);
   readonly accessHistory = new MemoryAccount('access-history', this.root);

@@ -122,6 +122,11 @@ spec:
             {{- end }}
             - name: NODE_OPTIONS
               value: --max-old-space-size={{ .Values.node.heapMiB }}
+            {{- if le (int .Values.node.heapMiB) 700 }}
+            # A node with up to 1 GiB returns freed buffers to the system at once.
+            - name: GLIBC_TUNABLES
+              value: glibc.malloc.mmap_threshold=131072
+            {{- end }}
           ports:
             - { name: redis, containerPort: 9221 }
             - { name: cluster, containerPort: 9321 }

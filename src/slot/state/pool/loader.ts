@@ -371,13 +371,13 @@ export class Loader implements InlinePageLoader {
   }
 
   /** Returns false if the owner must wait for an oversized read before it loads more pages. */
-  private tryTakeTurn({ owner, bytesLoaded }: Restarts, bytesAhead = 0): boolean {
+  private tryTakeTurn({ owner, bytesLoaded, readBytesMax }: Restarts, bytesAhead = 0): boolean {
     if (!this.throttled.has(owner)) return true;
     const { shareBytes } = this.member;
-    const bytesMax = this.deps.env.memory.pool.isOverLimit
-      ? Math.min(SMALL_READ_BYTES, shareBytes)
-      : shareBytes;
-    if (bytesLoaded + bytesAhead <= bytesMax) return true;
+    // A query has no read limit. It loads one batch at a time, and would time out if each waited for a turn.
+    const mustShare = this.deps.env.memory.pool.isOverLimit && Number.isFinite(readBytesMax);
+    if (bytesLoaded + bytesAhead <= (mustShare ? Math.min(SMALL_READ_BYTES, shareBytes) : shareBytes))
+      return true;
     this.oversizedOwner ??= owner;
     return this.oversizedOwner === owner;
   }
@@ -423,10 +423,9 @@ export class Loader implements InlinePageLoader {
     stats.pagesEvicted += pages;
     // A pass visits all pinned data, so the distance between passes must grow with it.
     const slackBytes = Math.max(budgetBytes, this.cleanBytes) * (1 - EVICTION_TARGET_RATIO);
-    this.retryEvictionAtBytes = this.cleanBytes + slackBytes;
+    this.retryEvictionAtBytes = hasMore || this.cleanBytes <= budgetBytes ? 0 : this.cleanBytes + slackBytes;
     this.retryEvictionBelowPins = pins.size / 2;
     if (!hasMore) return;
-    this.retryEvictionAtBytes = 0;
     this.shrinking = true;
     this.deps.env.defer(() => {
       this.shrinking = false;

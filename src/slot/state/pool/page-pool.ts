@@ -89,8 +89,8 @@ export class PagePool {
   removals = 0;
   /** The hand of the clock eviction algorithm. Each pass continues where the previous one stopped. */
   private clockHand = this.allPages();
-  /** Number of pages examined since the last eviction. */
-  private scannedSinceEviction = 0;
+  /** How often the hand has started over since the last eviction. */
+  private wrapsSinceEviction = 0;
   bytes = 0;
   /** True if the engine may have unprocessed reclaim rows. */
   mayHaveReclaimRows = true;
@@ -255,16 +255,17 @@ export class PagePool {
     for (let scanned = 0; this.bytes > bytes; scanned++) {
       if (pages >= limit || scanned >= limit * SCAN_FACTOR) return { pages, hasMore: true };
       // Two full revolutions found nothing to evict, so all remaining pages are dirty or pinned.
-      if (this.scannedSinceEviction * PAGE_OVERHEAD_BYTES > 2 * this.bytes) break;
+      if (this.wrapsSinceEviction > 2) break;
       const next = this.clockHand.next();
-      this.scannedSinceEviction++;
-      if (next.done) this.clockHand = this.allPages();
-      else if (this.canEvict(next.value, pinned)) {
+      if (next.done) {
+        this.wrapsSinceEviction++;
+        this.clockHand = this.allPages();
+      } else if (this.canEvict(next.value, pinned)) {
         this.evictOne(next.value);
         pages++;
       }
     }
-    this.scannedSinceEviction = 0;
+    this.wrapsSinceEviction = 0;
     return { pages, hasMore: false };
   }
 
@@ -287,7 +288,7 @@ export class PagePool {
   }
 
   private evictOne(cached: CachedPage): void {
-    this.scannedSinceEviction = 0;
+    this.wrapsSinceEviction = 0;
     const pageTable = this.drop(cached);
     pageTable.isComplete = false;
     if (pageTable.pages.size === 0) this.pageTables.delete(pageTable.generation.name);
