@@ -18,7 +18,7 @@ import { decodeRequest, encodeReplyMessage, type WireRequest } from '../../src/n
 import { encodeReply } from '../../src/resp/encoder.js';
 import { bulk, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
-import type { LogPosition } from '../../src/slot/apply/applier.js';
+import type { ApplyProgress, LogPosition } from '../../src/slot/apply/applier.js';
 import type { RejectionReason, SlotRequest } from '../../src/slot/requests/request.js';
 import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { VirtualClock } from '../pm/virtual-env.js';
@@ -55,7 +55,7 @@ export class RouterHarness {
   readonly outcomeQueries: { readonly peer: number; readonly query: OutcomeQuery }[] = [];
   usesWriteIds = false;
   featureLevel = WRITE_IDS_LEVEL;
-  localApplied: LogPosition | undefined;
+  localApplied: ApplyProgress | undefined;
   readonly replies: string[] = [];
   members: readonly number[] = [2, 3];
   /** The leader as the local replica sees it. */

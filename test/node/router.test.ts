@@ -232,6 +232,18 @@ test('a request does not time out while its peer keeps replying to others', asyn
   );
 });
 
+test('a request does not time out while the local replica applies a slow entry, unlike fast ones', async () => {
+  const harness = new RouterHarness({ requestTimeoutMs: 1000, noLeaderTimeoutMs: 500 });
+  harness.setLeader(2, 5);
+  harness.submit('write', 'w');
+  for (let index = 0; index < 30; index++) {
+    harness.localApplied = { index, term: 5, runningIndex: index + 1 };
+    await harness.clock.pass(index === 0 ? 5000 : 100);
+    if (index === 0) assert.deepEqual(harness.replies, []);
+  }
+  assert.deepEqual(harness.replies, ['w -> unknown']);
+});
+
 test('a request that waited behind earlier ones gets its full timeout', async () => {
   const harness = new RouterHarness({ requestTimeoutMs: 5000, noLeaderTimeoutMs: 2000 });
   harness.setLeader(2, 5);

@@ -22,7 +22,7 @@
 import type { CorruptMember } from '../../cluster/topology.js';
 import type { MemberId, Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
-import type { LogPosition } from '../../slot/apply/applier.js';
+import type { ApplyProgress } from '../../slot/apply/applier.js';
 import { lacksSplitRecord, type StoredState } from '../../slot/checkpoint/stored-states.js';
 import type { Interval } from '../../slot/model/position.js';
 import {
@@ -342,7 +342,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     return { nodeId: slot.leaderNodeId, term: slot.raft.term };
   }
 
-  appliedPosition(groupId: number): LogPosition | undefined {
+  appliedPosition(groupId: number): ApplyProgress | undefined {
     return this.byGroup.get(groupId)?.applier;
   }
 

@@ -17,7 +17,7 @@ import { FairScheduler } from '../../resp/fair-scheduler.js';
 import type { Reply } from '../../resp/reply.js';
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
-import type { LogPosition } from '../../slot/apply/applier.js';
+import type { ApplyProgress } from '../../slot/apply/applier.js';
 import type { TermProgress } from '../../slot/apply/term-history.js';
 import type { Waiter } from '../../slot/blocked/blocked-clients.js';
 import type { Interval } from '../../slot/model/position.js';
@@ -84,7 +84,7 @@ export interface LocalSlots {
    */
   rangeOf(groupId: number): Interval | undefined;
   /** Returns the last entry that the local replica has applied, or undefined if there is no local replica. */
-  appliedPosition(groupId: number): LogPosition | undefined;
+  appliedPosition(groupId: number): ApplyProgress | undefined;
   /** Reports what happened to forwarded writes whose replies were lost, and to async writes. */
   readonly outcomes: {
     answer(groupId: number, query: OutcomeQuery): readonly WriteVerdict[];

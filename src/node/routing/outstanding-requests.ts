@@ -13,7 +13,7 @@ import { error, type Reply } from '../../resp/reply.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import { Reservation } from '../../runtime/memory/account.js';
-import type { LogPosition } from '../../slot/apply/applier.js';
+import type { ApplyProgress, LogPosition } from '../../slot/apply/applier.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
 import { StallTimeout } from '../../slot/requests/stall-timeout.js';
 import { ChurnMap } from '../../util/churn-map.js';
@@ -29,7 +29,7 @@ export interface OutstandingRequestsDeps extends Omit<InDoubtWritesDeps, 'comple
   readonly scheduler: Pick<FairScheduler, 'runInOrder'>;
   isReachable(peer: NodeId): boolean;
   /** Returns the last entry that this node's own replica of the group has applied, if there is one. */
-  appliedPosition(groupId: number): LogPosition | undefined;
+  appliedPosition(groupId: number): ApplyProgress | undefined;
 }
 
 const SWEEP_INTERVAL_MS = 250;
@@ -50,6 +50,8 @@ export class OutstandingRequests {
   private readonly timeouts = new Map<NodeId, StallTimeout>();
   /** The peers that have sent any reply since the last sweep. */
   private readonly responsivePeers = new Set<NodeId>();
+  /** The entry that the local replica of each group was applying at the last sweep. */
+  private runningEntries = new Map<number, number>();
   private sweepTimer: Timer | undefined;
 
   constructor(private readonly deps: OutstandingRequestsDeps) {
@@ -193,7 +195,20 @@ export class OutstandingRequests {
     });
   }
 
+  /** An entry that takes this node longer than a sweep interval keeps the leader busy too, which delays its replies. */
+  private findBusyLeaders(): void {
+    const before = this.runningEntries;
+    this.runningEntries = new Map();
+    for (const [, { groupId, peer }] of this.requests) {
+      const index = this.deps.appliedPosition(groupId)?.runningIndex;
+      if (index === undefined) continue;
+      this.runningEntries.set(groupId, index);
+      if (before.get(groupId) === index) this.responsivePeers.add(peer);
+    }
+  }
+
   private sweep(): void {
+    this.findBusyLeaders();
     const nowMs = this.deps.env.monotonicMs();
     for (const peer of this.responsivePeers) this.timeoutForPeer(peer).recordProgress();
     this.responsivePeers.clear();

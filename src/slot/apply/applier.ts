@@ -92,6 +92,10 @@ export interface LogPosition {
   readonly term: number;
 }
 
+export interface ApplyProgress extends LogPosition {
+  readonly runningIndex?: number | undefined;
+}
+
 export class Applier<R> {
   /** Index of the last fully applied entry. The state may also contain part of the next entry. */
   index: number;
@@ -133,6 +137,11 @@ export class Applier<R> {
   /** True while an entry is partially applied. */
   get isMidEntry(): boolean {
     return this.current !== undefined;
+  }
+
+  /** The index of the partially applied entry, unless corrupt data keeps it from completing. */
+  get runningIndex(): number | undefined {
+    return this.current?.execution.isRetrying ? undefined : this.current?.entry.index;
   }
 
   /** True while the state contains changes from entries that may still be truncated from the log. */
