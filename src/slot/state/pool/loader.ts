@@ -486,7 +486,7 @@ export class Loader implements InlinePageLoader {
       this.addLoadedBytes(restarts, bytes);
       await Promise.all(otherLoads);
       from += size;
-      size = Math.min(2 * size, LOAD_BATCH_SIZE, Math.ceil((size * PAGE_BATCH_BYTES) / bytes));
+      size = Math.min(4 * size, LOAD_BATCH_SIZE, Math.ceil((size * PAGE_BATCH_BYTES) / bytes));
     }
   }
 
