@@ -256,3 +256,17 @@ test('a snapshot left for the next startup survives the final checkpoint', async
   const [garbage] = await harness.rows(nodeAreaRange('garbage'));
   assert.equal((await harness.rows(stateRange(parseNodeKey(garbage!)))).length, 3);
 });
+
+test('keeps sending acknowledgments while a chunk waits for the disk, but not forever', async () => {
+  const harness = new ReceiverHarness();
+  await harness.clock.pass(0);
+  harness.stuck = true;
+  await harness.deliver(...stream().chunks);
+  harness.acks.length = 0;
+  await harness.clock.pass(3 * SILENCE_MS);
+  assert.ok(harness.acks.length > 3 && harness.acks.every((ack) => ack.startsWith('written')));
+  await harness.clock.pass(4 * SILENCE_MS);
+  assert.equal(harness.acks.at(-1), 'rejected: timed out waiting for the disk');
+  harness.unstick();
+  await harness.assertNothingLeft();
+});

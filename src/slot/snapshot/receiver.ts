@@ -47,10 +47,12 @@ export interface SnapshotReceiverDeps {
 /** Maximum number of chunks waiting to be written. A sender's window is smaller than this. */
 export const RECEIVED_CHUNKS_MAX = 64;
 /**
- * Number of timer checks per `silenceMs`. Each check detects a silent sender or, during the installation,
+ * Number of timer checks per `silenceMs`. Each check detects a silent sender or, during a write or the installation,
  * sends it a keepalive.
  */
 const CHECKS_PER_TIMEOUT = 4;
+/** On a busy node, the write of a chunk may wait behind a checkpoint for this multiple of `silenceMs`. */
+const WRITE_TIMEOUT_FACTOR = 6;
 
 export class SnapshotReceiver {
   bytes = 0;
@@ -67,13 +69,13 @@ export class SnapshotReceiver {
    * True if the next startup will install the state, in which case this process must not garbage collect it.
    */
   private isDeferredToRestart = false;
-  private lastMessageMs: number;
+  private lastProgressMs: number;
   private work: Promise<void> = Promise.resolve();
   private timeoutTimer: Timer | undefined;
   private finish: (installed: boolean) => void = () => {};
 
   constructor(private readonly deps: SnapshotReceiverDeps) {
-    this.lastMessageMs = deps.env.monotonicMs();
+    this.lastProgressMs = deps.env.monotonicMs();
   }
 
   get transferId(): string {
@@ -106,7 +108,7 @@ export class SnapshotReceiver {
 
   onMessage(message: SnapshotMessage): void {
     if (this.reason !== '' || this.installing) return;
-    this.lastMessageMs = this.deps.env.monotonicMs();
+    this.lastProgressMs = this.deps.env.monotonicMs();
     if (message.kind === 'cancel') this.cancel('canceled by the sender');
     if (message.kind === 'chunk') this.onChunk(message.sequence, message.bytes);
     if (message.kind === 'end') this.onEnd(message.sequence, message.rows, message.checksum);
@@ -156,6 +158,7 @@ export class SnapshotReceiver {
     });
     if (batch.length > 0) await this.deps.engine.write(batch, { sync: true, whenFull: 'reject' });
     this.written = sequence;
+    this.lastProgressMs = this.deps.env.monotonicMs();
     this.acknowledge();
   }
 
@@ -213,11 +216,12 @@ export class SnapshotReceiver {
   private scheduleTimeoutCheck(): void {
     const { env, silenceMs } = this.deps;
     this.timeoutTimer = env.after(silenceMs / CHECKS_PER_TIMEOUT, () => {
-      // The sender sends nothing while it waits for the installation, so the receiver sends acknowledgments
-      // as keepalives.
-      if (this.complete) this.acknowledge();
-      else if (env.monotonicMs() - this.lastMessageMs >= silenceMs)
-        this.cancel('timed out waiting for the sender');
+      // The sender sends nothing while it waits for a write or the installation, so the receiver sends
+      // acknowledgments as keepalives.
+      const idleMs = env.monotonicMs() - this.lastProgressMs;
+      const isWriting = this.written < this.sequence;
+      if (this.complete || (isWriting && idleMs < WRITE_TIMEOUT_FACTOR * silenceMs)) this.acknowledge();
+      else if (idleMs >= silenceMs) this.cancel(`timed out waiting for the ${isWriting ? 'disk' : 'sender'}`);
       this.scheduleTimeoutCheck();
     });
   }
