@@ -192,7 +192,12 @@ async function createTable(
   const limitBytes = CAPACITY * keySize('k'.repeat(NAME_BYTES), VALUE);
   await admin('table', 'limit', name, '--size', `${limitBytes}`, '--policy', policy, '--yes');
   for (let slot = 0; slot < layout.slots; slot++)
-    await admin('slot', 'transfer', name, `${slot}`, `node-${(slot % 3) + 1}`);
+    await within('the new slot has a leader to transfer', () =>
+      admin('slot', 'transfer', name, `${slot}`, `node-${(slot % 3) + 1}`).then(
+        () => true,
+        () => false,
+      ),
+    );
   const client = connect(cluster.respPort(2));
   await client.select(name);
   return client;
