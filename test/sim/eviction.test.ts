@@ -1,6 +1,7 @@
 /** Which keys a simulated cluster evicts, and what it knows about their use. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Node } from '../../src/node/node.js';
 import { pause } from '../../src/runtime/env.js';
 import { type Cache, pass, range, withCache } from './cache.js';
 import { setSlotCount } from './split-merge-scenario.js';
@@ -23,6 +24,17 @@ async function leadFrom({ sim }: Cache, machineOf: (slot: number) => number): Pr
       .transferLeadershipTo(nodeId);
     await sim.wait('the transfer', 5000, () => node!.replicas.get(groupId)!.isLeaderUpToDate);
   }
+}
+
+function delayScans({ engine, runtime }: Node, delayMs: number): void {
+  const iterate = engine.iterate.bind(engine);
+  engine.iterate = (keys) => {
+    const rows = iterate(keys);
+    return {
+      next: (count) => pause(runtime.env, delayMs).then(() => rows.next(count)),
+      close: () => rows.close(),
+    };
+  };
 }
 
 for (const [layout, scenario, policy] of [
@@ -84,17 +96,24 @@ test('eviction keeps up in many slots whose reads are slow', () =>
     const { sim } = cache;
     const limit = 20_000;
     await cache.limit(limit, 'allkeys-lru');
-    const { engine, runtime, sizeLimits } = sim.machines[0]!.node!;
-    const iterate = engine.iterate.bind(engine);
-    engine.iterate = (keys) => {
-      const rows = iterate(keys);
-      return {
-        next: (count) => pause(runtime.env, 90).then(() => rows.next(count)),
-        close: () => rows.close(),
-      };
-    };
+    const node = sim.machines[0]!.node!;
+    const { sizeLimits } = node;
+    delayScans(node, 90);
     await cache.runAll(names('key', 1500).map((key) => ['SET', key, 'v']));
     assert.ok(sizeLimits.usedBytes(0)! < 1.15 * limit, `${sizeLimits.usedBytes(0)} bytes`);
+  }));
+
+test('a new leader measures urgently if the table is above its limit', () =>
+  withCache({ slots: 1 }, async (cache) => {
+    await cache.limit(10_000, 'volatile-lru');
+    await leadFrom(cache, () => 0);
+    await cache.run('SET', 'large', 'v'.repeat(20_000));
+    await pass(cache.sim, 500);
+    const node = cache.sim.machines[1]!.node!;
+    delayScans(node, 300);
+    await leadFrom(cache, () => 1);
+    await pass(cache.sim, 200);
+    assert.equal(node.runtime.env.jobs.list().find(({ kind }) => kind === 'measurement')?.debt, 1);
   }));
 
 test('a transaction with a script can clean up a full table, but not add to it', () =>

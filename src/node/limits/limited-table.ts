@@ -137,9 +137,11 @@ export class LimitedTable {
     const share = (excess * damping) / Math.max(1, sumOf(bands, coldBytes));
     // The job's share of the time, which is the cube of its debt, grows in proportion to the excess.
     // Debt above 1 would also slow down other tables, so this table has its own write pressure.
-    const debt = isOver
-      ? Math.min(1, (usedBytes / limit - LOW_WATERMARK) / (OVERRUN - LOW_WATERMARK)) ** (1 / 3)
-      : 0;
+    // Inherited sizes count too, because a new leader must measure its slot before it can evict.
+    const debt =
+      usedBytes > limit && policy !== 'noeviction'
+        ? Math.min(1, (usedBytes / limit - LOW_WATERMARK) / (OVERRUN - LOW_WATERMARK)) ** (1 / 3)
+        : 0;
     for (const evictor of evictors) {
       const { usage } = evictor;
       usage.writePressure = 1 - 2 ** -this.slowdown;
