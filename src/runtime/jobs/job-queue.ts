@@ -24,7 +24,7 @@ const PAUSE_MS_MAX = 2000;
 export class JobQueue implements StepQueue {
   readonly jobs = new Set<Job>();
   /** Totals since startup. */
-  readonly stats = { steps: 0, busyMs: 0, ended: 0 };
+  readonly stats = { steps: 0, busyMs: 0 };
   /** The bytes that were charged ahead of the rate limit. */
   owedBytes = 0;
   /** The largest debt and urgency of the jobs, as of the scheduler's last sample. */
@@ -72,7 +72,7 @@ export class JobQueue implements StepQueue {
   }
 
   remove(job: Job): void {
-    if (this.jobs.delete(job)) this.stats.ended++;
+    this.jobs.delete(job);
   }
 
   /** Each step starts in a new event loop iteration, after the requests that have arrived. */
