@@ -1,9 +1,12 @@
 /** Tests the memory limits that a node derives from the size of its buffer pool. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logMemoryBytesLimit } from '../../src/node/config/config.js';
 import { heapShortfallBytes, openTablesMax, writeBufferBytes } from '../../src/node/config/memory-limits.js';
+import { monitorGarbage } from '../../src/runtime/memory/garbage-monitor.js';
 import { run } from '../../testkit/child.js';
+import { VirtualClock } from '../pm/virtual-env.js';
 
 const MIB = 1024 * 1024;
 const TABLE_MEMORY_MIB = 0.125;
@@ -42,4 +45,19 @@ test('this V8 version supports the flags that limit heap growth', async () => {
   const { stdout } = await run(process.execPath, ['--v8-options']);
   assert.match(stdout, /^ +--heap-growing-percent /m);
   assert.match(stdout, /^ +--allocation-site-pretenuring /m);
+});
+
+test('resident memory near the limit takes up to a quarter of the root from the other accounts', async () => {
+  const clock = new VirtualClock();
+  const { env } = clock.env(1);
+  env.memory.root.limitBytes = 8 * MIB;
+  for (const [limitMib, overheadMib] of [
+    [16, 2],
+    [1024, 0],
+  ] as const) {
+    const monitor = monitorGarbage(env, limitMib * MIB)!;
+    await clock.pass(100);
+    monitor.cancel();
+    assert.equal(env.memory.root.usedBytes, overheadMib * MIB);
+  }
 });

@@ -12,6 +12,8 @@ export const SMALL_NODE_BYTES_MAX = 1024 * 1024 * 1024;
 export const SMALL_NODE_GLIBC_TUNABLES = 'glibc.malloc.mmap_threshold=131072';
 const RESIDENT_SHARE_MAX = 0.8;
 const GARBAGE_SHARE_MAX = 1 / 16;
+/** Above this share, half as much garbage is allowed, and the excess is taken from what the accounts may use. */
+const RESIDENT_SHARE_CRITICAL = 0.85;
 const BUSY_CHECK_MS = 10;
 const IDLE_CHECK_MS = 100;
 const IDLE_BYTES_MAX = 256 * 1024;
@@ -21,7 +23,7 @@ function allocatedBytes(): number {
   return used_heap_size + external_memory;
 }
 
-export function monitorGarbage(env: Pick<Env, 'after'>, limitBytes: number): Timer | undefined {
+export function monitorGarbage(env: Pick<Env, 'after' | 'memory'>, limitBytes: number): Timer | undefined {
   if (limitBytes > SMALL_NODE_BYTES_MAX) return undefined;
   setFlagsFromString('--expose-gc');
   // Otherwise, dead Buffers are freed only when a background thread gets a core.
@@ -35,10 +37,14 @@ export function monitorGarbage(env: Pick<Env, 'after'>, limitBytes: number): Tim
   const check = (): void => {
     const bytes = allocatedBytes();
     liveBytes = Math.min(liveBytes, bytes);
-    if (exceeds(GARBAGE_SHARE_MAX)) {
+    const { overhead, root } = env.memory;
+    const excessBytes = Math.max(0, process.memoryUsage.rss() - RESIDENT_SHARE_CRITICAL * limitBytes);
+    overhead.set(Math.min(excessBytes, root.limitBytes / 4));
+    const garbageShare = excessBytes > 0 ? GARBAGE_SHARE_MAX / 2 : GARBAGE_SHARE_MAX;
+    if (exceeds(garbageShare)) {
       // Most Buffers die young, and a minor collection is far shorter than a full one.
       collect({ type: 'minor' });
-      if (exceeds(0.75 * GARBAGE_SHARE_MAX)) {
+      if (exceeds(0.75 * garbageShare)) {
         collect();
         liveBytes = allocatedBytes();
       }

@@ -19,6 +19,7 @@ export interface AccountStatus {
 
 export class MemoryTree {
   readonly root = new MemoryAccount('node');
+  readonly overhead = new MemoryAccount('overhead', this.root);
   readonly pool = new MemoryAccount('pool', this.root);
   readonly writeBuffer = new MemoryAccount('write-buffer', this.root);
   readonly raftLog = new MemoryAccount('raft-log', this.root);
