@@ -17,6 +17,7 @@ const FIELD_BYTES = 500;
 const SECONDS = 600;
 const DEPTH = 128;
 const SAMPLE_MS = 250;
+const PERIODS = 20;
 const POOL_BYTES = 256 * MIB;
 /** Two value log files of growth before writers are slowed the most, one that is being rewritten, and LevelDB's logs. */
 const ALLOWANCE_BYTES = 256 * MIB;
@@ -36,10 +37,16 @@ export async function runChurn({ report, scale, table }: StorageBench): Promise<
       replaced++;
       return randomInt(keys);
     });
-    for (; performance.now() < endMs; await sleep(SAMPLE_MS)) {
-      const bytes = await engineBytes();
+    for (let period = 1; period <= PERIODS; period++) {
+      const [periodSeconds, replacedBefore] = [seconds / PERIODS, replaced];
+      let bytes = 0;
+      for (; performance.now() < endMs - (PERIODS - period) * periodSeconds * 1000; await sleep(SAMPLE_MS))
+        bytes = Math.max(bytes, await engineBytes());
       peakBytes = Math.max(peakBytes, bytes);
-      report.detail(`  ${process.uptime().toFixed(1)} s: ${replaced} replaced, ${formatMb(bytes)} MB`);
+      const rate = Math.round((replaced - replacedBefore) / periodSeconds);
+      report.detail(
+        `  ${Math.round(period * periodSeconds)} s: ${rate} hashes/s, peak ${formatMb(bytes)} MB; ${await describeEngine(server)}`,
+      );
     }
     await churn;
     client.close();
@@ -63,6 +70,15 @@ export async function runChurn({ report, scale, table }: StorageBench): Promise<
   } finally {
     await server.stop();
   }
+}
+
+async function describeEngine({ cluster }: TalusServer): Promise<string> {
+  const [tables, log, garbage, collected] = await Promise.all(
+    ['engine_table_bytes', 'value_log_bytes', 'garbage_bytes', 'value_log_collected_bytes_total'].map(
+      async (name) => formatMb(await cluster.metric(1, `talus_${name}`)),
+    ),
+  );
+  return `tables ${tables}, value log ${log}, garbage ${garbage}, collected ${collected}`;
 }
 
 /** Replaces hashes with incompressible ones until `nextKey` returns undefined. */
