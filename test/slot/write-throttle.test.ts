@@ -72,6 +72,22 @@ test('the delay grows with the pressure', async () => {
   );
 });
 
+for (const [valueBytes, count, delayMsMin] of [
+  [2000, 100, 1900],
+  [200_000, 6, 600],
+] as const) {
+  test(`the highest debt slows writes of ${valueBytes} bytes down, and none times out`, async () => {
+    const { group, member, stats } = await PoolHarness.create({ requestTimeoutMs: 500 });
+    member.gauges.writePressure = () => 1 - 2 ** -10;
+    for (let at = 0; at < count; at++)
+      group.submit(member, 'write', `set k ${'v'.repeat(valueBytes)}`, { timeoutMs: 500 });
+    for (let waits = 0; waits < 300 && group.replies.length < count; waits++) await group.clock.pass(10);
+    assert.equal(group.replies.filter((reply) => reply.endsWith('-> ok')).length, count);
+    assert.ok(stats.writeDelayMs >= delayMsMin, `delayed for ${stats.writeDelayMs} ms`);
+    assert.equal(stats.slotsDelayed, 0);
+  });
+}
+
 for (const [event, outcome] of [
   ['its held write times out', 'timeout'],
   ['it is closed', 'notLeader'],

@@ -17,9 +17,14 @@ const STOPPED_FILL = 0.95;
 export const NODE_CHECKPOINT_DUE_FILL = THROTTLED_FILL / 2;
 /** The engine's backlog only slows writes down. They stop if it also delays checkpoints. */
 const ENGINE_PRESSURE_MAX = 0.98;
-/** As the debt of the jobs rises to its maximum, the rate of writes is halved this many times. */
-const DEBT_HALVINGS = 10;
+/**
+ * As the fill or the debt rises to its maximum, the rate of writes is halved this many times. Writers thus take tens of
+ * seconds to reach the stopped fill, and a slow checkpoint does not make them time out.
+ */
+const HALVINGS = 10;
 const ENGINE_SAMPLE_INTERVAL_MS = 100;
+
+const toPressure = (backlog: number): number => (backlog > 0 ? 1 - 2 ** (-HALVINGS * backlog) : 0);
 
 export class WritePressure {
   private enginePressure = 0;
@@ -36,12 +41,13 @@ export class WritePressure {
       this.nextSampleMs = nowMs + ENGINE_SAMPLE_INTERVAL_MS;
       const compactionPressure = ENGINE_PRESSURE_MAX * (this.engine.stats?.().compactionPressure ?? 0);
       // A nearly full disk admits only the writes that free space, which must not wait for their own garbage.
-      const debtPressure = isDiskLow ? 0 : 1 - 2 ** (-DEBT_HALVINGS * this.env.jobs.writePressure);
+      const debtPressure = isDiskLow ? 0 : toPressure(this.env.jobs.writePressure);
       this.enginePressure = Math.max(compactionPressure, debtPressure);
     }
-    return Math.min(
-      1,
-      Math.max(this.enginePressure, (fill - THROTTLED_FILL) / (STOPPED_FILL - THROTTLED_FILL)),
+    if (fill >= STOPPED_FILL) return 1;
+    return Math.max(
+      this.enginePressure,
+      toPressure((fill - THROTTLED_FILL) / (STOPPED_FILL - THROTTLED_FILL)),
     );
   }
 }

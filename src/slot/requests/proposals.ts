@@ -124,7 +124,10 @@ export class Proposals<R> implements ClockEntryProposer {
       const { request } = write;
       const { body } = request;
       const bodyBytes = maxEncodedBytes(body) + maxBytesOfReceipts(request);
-      const isFull = size.bytes >= entryBytesTarget || size.argumentCount >= ENTRY_ARGUMENTS_TARGET;
+      const isFull =
+        size.bytes >= entryBytesTarget ||
+        size.argumentCount >= ENTRY_ARGUMENTS_TARGET ||
+        this.throttle.isEntryFull(size);
       // Stay within Raft's size limit, so that one large command does not get the other commands in its entry
       // rejected.
       if (size.argumentCount > 0 && (isFull || size.bytes + bodyBytes > raft.proposalBytesMax)) return false;
@@ -173,7 +176,7 @@ export class Proposals<R> implements ClockEntryProposer {
       if (batch.length === 0) this.sweepIndex = result.index;
       if (writes.length === 0) return true;
       this.requests.onAppended(result.index, result.term, writes);
-      this.throttle.onProposed(result.index, this.batchSize.bytes, this.batchSize.argumentCount);
+      this.throttle.onProposed(result.index, this.batchSize);
       return true;
     }
     if (result.reason === 'tooLarge') {

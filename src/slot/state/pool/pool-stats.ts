@@ -13,6 +13,8 @@ export interface PoolStats {
   /** Number of times that a leader held back its writes under backpressure, and for how long in total. */
   writeDelays: number;
   writeDelayMs: number;
+  /** Number of leaders that are holding back writes now. */
+  slotsDelayed: number;
   /** Number of reads that were rejected for exceeding the memory limit of a single read. */
   readsRejected: number;
   /** Keyspace hits and misses of reads. */
@@ -52,6 +54,7 @@ export function emptyPoolStats(): PoolStats {
     pagesEvicted: 0,
     writeDelays: 0,
     writeDelayMs: 0,
+    slotsDelayed: 0,
     readsRejected: 0,
     keysFound: 0,
     keysMissed: 0,
