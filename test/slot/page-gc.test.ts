@@ -108,6 +108,22 @@ test('one large deletion never slows writers down, but further garbage does whil
   assert.equal(harness.gc.debt, 0);
 });
 
+test('small generations are listed concurrently', async () => {
+  const harness = new PageGcHarness();
+  await harness.add(1, 100, 20);
+  const iterate = harness.engine.iterate.bind(harness.engine);
+  let [reading, roundTrips] = [0, 0];
+  harness.engine.iterate = (keys) => {
+    const rows = iterate(keys);
+    if (reading++ === 0) roundTrips++;
+    queueMicrotask(() => reading--);
+    return rows;
+  };
+  await harness.round(10);
+  assert.ok(roundTrips <= 10, `${roundTrips} round trips`);
+  assert.equal(await harness.countRows(1), 0);
+});
+
 test('a sweep stops when its state is replaced', async () => {
   const harness = new PageGcHarness();
   await harness.add(1, 3);

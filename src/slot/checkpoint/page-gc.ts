@@ -20,6 +20,9 @@ import type { PagePool } from '../state/pool/page-pool.js';
 import { PAGE_BYTES_TARGET } from '../tree/tree.js';
 import { engineBytes, growthDebt, rowsPerBatch } from './garbage-debt.js';
 
+/** Listing even a small generation takes several event loop iterations, so this many are listed at once. */
+const CONCURRENT_LISTINGS = 16;
+
 export interface PageGcTarget {
   readonly stateId: number;
   readonly pages: PagePool;
@@ -125,9 +128,16 @@ export class PageGc {
 
   private async *garbageKeys(stateId: number): Sweep['keys'] {
     for await (const rows of keysInSteps(this.engine, reclaimRange(stateId))) {
-      for (const row of rows) {
-        yield* keysInSteps(this.engine, generationRange(stateId, parseReclaimKey(row)));
-        yield row;
+      for (let from = 0; from < rows.length; from += CONCURRENT_LISTINGS) {
+        const listings = rows.slice(from, from + CONCURRENT_LISTINGS).map(async (row) => {
+          const rest = keysInSteps(this.engine, generationRange(stateId, parseReclaimKey(row)));
+          return { row, first: (await rest.next()).value ?? [], rest };
+        });
+        for (const { row, first, rest } of await Promise.all(listings)) {
+          yield first;
+          yield* rest;
+          yield row;
+        }
       }
     }
   }

@@ -79,9 +79,9 @@ const TOMBSTONE_BYTES = 96;
 const SCAN_FACTOR = 5;
 /**
  * Finding the pages of a retired generation costs more than deleting a few, so a checkpoint deletes up to this many of
- * one generation, and of one slot, directly.
+ * one generation directly. The limit for the slot counts all of its dirty pages, and is meant only for mass deletions.
  */
-const DIRECT_PAGES_MAX = { generation: 16, slot: 65_536 };
+const DIRECT_PAGES_MAX = { generation: 16, slot: 262_144 };
 
 export class PagePool {
   private pageTables = new Map<string, PageTable>();
