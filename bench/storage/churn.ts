@@ -44,7 +44,7 @@ export async function runChurn({ report, scale, table }: StorageBench): Promise<
         bytes = Math.max(bytes, await engineBytes());
       peakBytes = Math.max(peakBytes, bytes);
       const rate = Math.round((replaced - replacedBefore) / periodSeconds);
-      report.detail(
+      report.line(
         `  ${Math.round(period * periodSeconds)} s: ${rate} hashes/s, peak ${formatMb(bytes)} MB; ${await describeEngine(server)}`,
       );
     }

@@ -81,6 +81,27 @@ test('debt beyond 1 slows writers down gradually, but never stops them or delays
   await fixture.reclaimer.close();
 });
 
+test('at the maximum debt, checkpoints wait until it falls, the disk is low, or the job stops', async () => {
+  const releases: ((fixture: Fixture) => unknown)[] = [
+    ({ stats }) => Object.assign(stats, { garbageDebt: 1.9 }),
+    ({ reclaimer }) => reclaimer.setDiskLow(true),
+    ({ outcomes }) => outcomes.unshift(false),
+    ({ reclaimer }) => reclaimer.close(),
+  ];
+  for (const release of releases) {
+    const fixture = new Fixture(new Array(100).fill(true));
+    const { reclaimer } = fixture;
+    fixture.stats.garbageDebt = 2;
+    assert.equal(reclaimer.catchUp(), undefined);
+    reclaimer.engineJob.wake();
+    const stepsBeforeRound = reclaimer.catchUp()!.then(() => fixture.scopes.length);
+    while (fixture.scopes.length < 5) await nextTurn();
+    release(fixture);
+    assert.ok([5, 6].includes(await stepsBeforeRound));
+    await reclaimer.close();
+  }
+});
+
 test('a full compaction survives a reopen, and resolves only when it has finished', async () => {
   const fixture = new Fixture([true, new EngineReopened(), false, true, false]);
   let isDone = false;

@@ -374,7 +374,8 @@ export class Checkpointer {
   /** Checkpoints everything that is currently dirty. Concurrent calls share one round. */
   runRound(): Promise<void> {
     if (this.closed) return Promise.resolve();
-    this.running ??= this.withLock(() => this.writeAll()).then(
+    const write = (): Promise<void> => this.withLock(() => this.writeAll());
+    this.running ??= (this.space.catchUp()?.then(write) ?? write()).then(
       () => {
         this.running = undefined;
         this.env.memory.writeBuffer.set(this.dirtyBytes);

@@ -32,6 +32,7 @@ export class SpaceReclaimer {
   /** The number of `compactAll` calls in progress, and those of them that are waiting for the engine. */
   private compactions = 0;
   private readonly waiting: (() => void)[] = [];
+  private onCaughtUp: (() => void) | undefined;
   private nextReviewMs = 0;
   private closed = false;
 
@@ -69,6 +70,18 @@ export class SpaceReclaimer {
     this.compactions--;
   }
 
+  /**
+   * Returns a promise if the next checkpoint round must wait, because the value log has reached its maximum debt. This
+   * bounds the log where write pressure does not, as on a follower. Only one caller may wait at a time.
+   */
+  catchUp(): Promise<void> | undefined {
+    if (!this.engineJob.isRunning || !this.isOverwhelmed) return undefined;
+    return new Promise((resolve) => {
+      this.onCaughtUp = resolve;
+      void this.engineJob.finished.then(resolve);
+    });
+  }
+
   async close(): Promise<void> {
     this.closed = true;
     await Promise.all([this.stateJob, this.pageJob, this.engineJob].map((job) => job.close()));
@@ -77,6 +90,11 @@ export class SpaceReclaimer {
 
   private get stats(): EngineStats {
     return this.engine.stats?.() ?? EMPTY_ENGINE_STATS;
+  }
+
+  /** On a nearly full disk, checkpoints free space too. */
+  private get isOverwhelmed(): boolean {
+    return this.stats.garbageDebt >= 2 && !this.isDiskLow;
   }
 
   private createJob(kind: JobKind, collector: Collector): RecurringJob {
@@ -98,6 +116,7 @@ export class SpaceReclaimer {
       const { isFullCompactionRunning, garbageBytes, tableBytes } = this.stats;
       if (!isFullCompactionRunning && !this.mustCompactAll)
         for (const resolve of this.waiting.splice(0)) resolve();
+      if (!this.isOverwhelmed) this.onCaughtUp?.();
       if (!hasMore) return;
       const freedBytes =
         job.done + Math.max(0, before.garbageBytes - garbageBytes + before.tableBytes - tableBytes);

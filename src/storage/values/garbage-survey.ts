@@ -32,7 +32,7 @@ const SAMPLES_PER_STEP = 256;
 const ROWS_PER_CHECK = 32;
 /** Large values are few, so each new sample also earns this many checks. */
 const CHECKS_PER_NEW_SAMPLE = 8;
-/** The debt reaches 1 when this many checks are overdue. */
+/** The debt reaches 1 when this many checks are overdue. A step makes up for at most this many. */
 const OVERDUE_CHECKS_MAX = 8 * SAMPLES_PER_STEP;
 /** Above this many samples, the size of a range is derived from the size of its sample rows. */
 const COUNTED_SAMPLES_MAX = 1024;
@@ -69,17 +69,21 @@ export class GarbageSurvey {
   /** True if enough has been written to justify another step. */
   get isDue(): boolean {
     const isBehind = this.rowsSurveyed < this.rowsToSurvey;
-    return this.isOutdated && (isBehind || this.checksEarned - this.checksSpent >= SAMPLES_PER_STEP);
+    return this.isOutdated && (isBehind || this.checksOverdue >= SAMPLES_PER_STEP);
   }
 
   /** From 0 to 1. Garbage that has not been found causes no other debt. */
   get debt(): number {
-    return this.isOutdated ? Math.min(1, (this.checksEarned - this.checksSpent) / OVERDUE_CHECKS_MAX) : 0;
+    return this.isOutdated ? Math.min(1, this.checksOverdue / OVERDUE_CHECKS_MAX) : 0;
   }
 
   /** Makes the survey due until it has found the garbage of all writes so far. */
   catchUp(): void {
     this.rowsToSurvey = this.writer.written.rows;
+  }
+
+  private get checksOverdue(): number {
+    return Math.floor(this.checksEarned - this.checksSpent);
   }
 
   private get checksEarned(): number {
@@ -100,8 +104,9 @@ export class GarbageSurvey {
       this.hasUnrecorded = false;
     }
     const range = this.unchecked ?? SAMPLE_ROWS;
-    const rows = await readStepTolerantly(this.tree, range, SAMPLES_PER_STEP);
-    this.checksSpent = Math.min(this.checksEarned, this.checksSpent + SAMPLES_PER_STEP);
+    const count = Math.min(OVERDUE_CHECKS_MAX, Math.max(SAMPLES_PER_STEP, this.checksOverdue));
+    const rows = await readStepTolerantly(this.tree, range, count);
+    this.checksSpent = Math.min(this.checksEarned, this.checksSpent + rows.length);
     this.unchecked = rows.length === 0 ? undefined : rangeAfter(range, rows.at(-1)![0]);
     if (rows.length === 0) {
       this.rowsSurveyed = this.rowsAtCycleStart;

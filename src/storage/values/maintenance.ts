@@ -23,12 +23,13 @@ import type { ValueWriter } from './value-writer.js';
  * higher share means less rewriting and more disk space.
  */
 const GARBAGE_SHARE_TARGET = 0.2;
+const GARBAGE_PER_LIVE_BYTE = GARBAGE_SHARE_TARGET / (1 - GARBAGE_SHARE_TARGET);
 /** A file with this share of garbage is collected in any case, because little of it has to be rewritten. */
 const MOSTLY_GARBAGE_SHARE = 0.85;
 /** The share of garbage from which a file is collected when disk space is low. */
 const LOW_DISK_GARBAGE_SHARE = 0.03;
 /** The debt reaches 1 once the log has grown by this share, plus a file, while it had too much garbage. */
-const GROWTH_SHARE = 0.05;
+const GROWTH_SHARE = 0.1;
 /** Less garbage than this fraction of a full file is ignored, unless disk space is low. */
 const GARBAGE_FILES_MIN = 1 / 8;
 /** Each step waits for the event loop and the disk several times, so urgent garbage collection takes larger ones. */
@@ -42,8 +43,8 @@ const garbageShareOf = ({ garbageBytes, lengthBytes }: ValueFile): number => gar
 
 export class ValueLogMaintenance {
   collectedBytes = 0;
-  /** The smallest size that the log has had since its garbage last exceeded the target. */
-  private baselineBytes: number;
+  /** The size up to which the log causes no debt, and the bytes that had been written when it was set. */
+  private baseline: { readonly bytes: number; readonly writtenBytes: number };
   private migrationSteps = 0;
   /** The files up to this one existed while disk space was low. Their collection goes on when the first space is free. */
   private lastLowDiskFile = 0;
@@ -65,17 +66,21 @@ export class ValueLogMaintenance {
     unverified: readonly ValueFile[],
   ) {
     this.unverified = unverified.map((file) => ({ file, offset: 0 }));
-    this.baselineBytes = files.totalBytes;
+    // After a restart, the garbage may be that of a mass deletion, so it counts only up to a debt of 1.
+    const owedBytes = Math.max(
+      0,
+      Math.min(this.excessBytes, (GROWTH_SHARE * files.totalBytes) / (1 + GROWTH_SHARE)),
+    );
+    this.baseline = { bytes: files.totalBytes - owedBytes, writtenBytes: 0 };
   }
 
   /**
-   * How far garbage collection has fallen behind the writers, from 0 to 2. It measures growth rather than the
-   * share of garbage, because a mass deletion is no reason to slow down writers.
+   * How far garbage collection has fallen behind the writers, from 0 to 2. Garbage counts only as far as the log has
+   * grown, because a mass deletion is no reason to slow down writers.
    */
   get debt(): number {
-    const { files, baselineBytes } = this;
-    const growthBytes = this.isOverTarget ? files.totalBytes - baselineBytes : 0;
-    const debt = growthBytes / (GROWTH_SHARE * baselineBytes + this.deps.settings.fileBytes);
+    const owedBytes = Math.min(this.excessBytes, this.files.totalBytes - this.baseline.bytes);
+    const debt = owedBytes / (GROWTH_SHARE * this.baseline.bytes + this.deps.settings.fileBytes);
     return Math.max(this.survey.debt, Math.min(2, debt));
   }
 
@@ -88,16 +93,29 @@ export class ValueLogMaintenance {
     return this.compaction !== undefined;
   }
 
-  private get isOverTarget(): boolean {
-    return this.files.garbageBytes >= GARBAGE_SHARE_TARGET * this.files.totalBytes;
+  /** The garbage beyond the target. Garbage that cannot be collected is left out, because its debt would never end. */
+  private get excessBytes(): number {
+    const { files } = this;
+    let bytes = files.garbageBytes - GARBAGE_PER_LIVE_BYTE * (files.totalBytes - files.garbageBytes);
+    for (const file of files.corrupt) bytes -= file.garbageBytes;
+    for (const file of this.blocked) if (files.isIntact(file)) bytes -= file.garbageBytes;
+    return bytes;
+  }
+
+  /** While there is too much garbage, writes lower the baseline, so that even a busy node has to shrink its log. */
+  private updateBaseline(): void {
+    const { baseline, files } = this;
+    const writtenBytes = this.writer.written.logBytes;
+    const lowered = baseline.bytes - GARBAGE_PER_LIVE_BYTE * (writtenBytes - baseline.writtenBytes);
+    // The baseline stops at the target size, so that past writes do not count against a later mass deletion.
+    const bytes = Math.min(files.totalBytes, Math.max(lowered, files.totalBytes - this.excessBytes));
+    this.baseline = { bytes, writtenBytes };
   }
 
   /** Runs one step of the survey or of garbage collection. Returns true if another should follow soon. */
   async reclaimStep(scope: ReclaimScope): Promise<boolean> {
-    const { survey, files } = this;
-    this.baselineBytes = this.isOverTarget
-      ? Math.min(this.baselineBytes, files.totalBytes)
-      : files.totalBytes;
+    const { survey } = this;
+    this.updateBaseline();
     if (scope === 'all') {
       this.compaction = { isSurveyed: false, lastFile: this.writer.progress.nextFile - 1 };
       survey.restart();
@@ -226,6 +244,6 @@ export class ValueLogMaintenance {
     if (this.isCompacting || (file.number <= this.lastLowDiskFile && share >= LOW_DISK_GARBAGE_SHARE))
       return true;
     if (this.files.garbageBytes < GARBAGE_FILES_MIN * this.deps.settings.fileBytes) return false;
-    return this.isOverTarget || share >= MOSTLY_GARBAGE_SHARE;
+    return this.excessBytes >= 0 || share >= MOSTLY_GARBAGE_SHARE;
   }
 }

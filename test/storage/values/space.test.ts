@@ -139,6 +139,43 @@ test('writers are slowed down while the log grows with garbage, but not by a mas
   assert.equal(pressure(), 0);
 });
 
+/** Overwrites random rows, and collects only while that slows writers down, as on a saturated node. */
+async function churn(engine: Engine, rows: number, batches: number, seed: number): Promise<void> {
+  const random = seededRandom(seed);
+  for (let batch = 0; batch < batches; batch++) {
+    const overwritten = rowNumbers(100).map(() => random.below(rows));
+    await engine.write(putRows(overwritten, random), SYNCED);
+    while ((await engine.reclaimSpace!('scheduled')) && engine.stats!().garbageDebt > 1);
+  }
+}
+
+test('a saturated log stays below twice its size across restarts, and rewrites less than it receives', async () => {
+  let { disk, engine } = await loaded({ ...SETTINGS, stepBytes: 500 });
+  const { logBytes } = disk;
+  let collectedBytes = 0;
+  for (let pass = 0; pass < 6; pass++) {
+    await churn(engine, ROWS, ROWS / 100, pass);
+    assert.ok(disk.logBytes < 2 * logBytes, `${disk.logBytes} of ${logBytes} bytes after pass ${pass}`);
+    collectedBytes += engine.stats!().collectedBytes;
+    disk.stop('kill');
+    engine = await disk.open();
+  }
+  assert.ok(collectedBytes < 2 * 6 * logBytes, `collected ${collectedBytes / logBytes} times the data`);
+});
+
+test('a saturated log shrinks after a mass deletion, which adds nothing to its debt', async () => {
+  const { disk, engine } = await loaded({ ...SETTINGS, stepBytes: 500 });
+  const { logBytes } = disk;
+  await churn(engine, ROWS, 20, 1);
+  await engine.write(deleteRows(rowNumbers(0.75 * ROWS, 0.25 * ROWS)), SYNCED);
+  for (let step = 0; step < 5; step++) {
+    await engine.reclaimSpace!('scheduled');
+    assert.ok(engine.stats!().garbageDebt < 1.2);
+  }
+  await churn(engine, 0.25 * ROWS, 80, 2);
+  assert.ok(disk.logBytes < 0.6 * logBytes, `${disk.logBytes} of ${logBytes} bytes remain`);
+});
+
 test('a full compaction ends although every step is followed by new garbage', async () => {
   const { engine } = await loaded();
   const random = seededRandom(5);
