@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Forwarder, type LocalSlots } from '../../src/node/routing/forwarder.js';
+import { Forwarder } from '../../src/node/routing/forwarder.js';
 import {
   decodeReplyMessage,
   decodeRequest,
@@ -17,7 +17,7 @@ import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { FormatError } from '../../src/util/bytes.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { encoded } from '../resp/chunking.js';
-import { CLUSTER, NO_OUTCOMES, SETTINGS } from './forwarding-cluster.js';
+import { CLUSTER, NO_SLOTS, SETTINGS } from './forwarding-cluster.js';
 import { RouterHarness } from './router-harness.js';
 
 interface Served {
@@ -37,20 +37,16 @@ function createForwarder(bytesMax = Number.POSITIVE_INFINITY): Served {
     return true;
   };
   const slots = {
-    readNow: () => undefined,
+    ...NO_SLOTS,
     execute: (_groupId: number, request: SlotRequest<Reply>, expectedTerm: number): void =>
       void requests.push({ request, expectedTerm }),
     leadership: () => ({ nodeId: 9, term: 4 }),
-    rangeOf: () => undefined,
-    appliedPosition: () => undefined,
-    outcomes: NO_OUTCOMES,
     removalProof: (groupId: number, memberId: number) => ({
       verdict: groupId === 7 && memberId === 4294967298 ? ('removed' as const) : ('unknown' as const),
       term: 4,
     }),
     queryAcks: (groupId: number, question: AckQuery) =>
       question.reply(groupId === 7 ? { kind: 'acks', count: 2, lost: false } : { kind: 'rejected' }),
-    removeWaiter: () => {},
   };
   return {
     forwarder: new Forwarder(
@@ -143,7 +139,7 @@ test('a removal proof comes from the local replica, and is delivered to the requ
   const requester = new Forwarder(
     clock.env(1).env,
     { send, unsentBytes: () => 0 },
-    {} as LocalSlots,
+    NO_SLOTS,
     CLUSTER,
     SETTINGS,
   );
@@ -195,17 +191,16 @@ test('a large reply is sent in chunks, which small replies can overtake', async 
   const requester = new Forwarder(
     env,
     { send: (_to, _stream, bytes) => requests.push(bytes) > 0, unsentBytes: () => 0 },
-    {} as LocalSlots,
+    NO_SLOTS,
     CLUSTER,
     SETTINGS,
   );
   const requests: Buffer[] = [];
   const toLeader: SlotRequest<Reply>[] = [];
   const slots = {
-    readNow: () => undefined,
+    ...NO_SLOTS,
     execute: (_groupId: number, request: SlotRequest<Reply>): void => void toLeader.push(request),
-    outcomes: NO_OUTCOMES,
-  } as unknown as LocalSlots;
+  };
   const send = (_to: number, _stream: string, bytes: Buffer): boolean => {
     sizes.push(bytes.length);
     unsent += bytes.length;
@@ -268,7 +263,7 @@ for (const name of ['repliesToPeers', 'repliesFromPeers'] as const)
     env.memory[name].limitBytes = 1_500_000;
     const toLeader: SlotRequest<Reply>[] = [];
     const execute = (_groupId: number, request: SlotRequest<Reply>): void => void toLeader.push(request);
-    const slots = { readNow: () => undefined, execute, outcomes: NO_OUTCOMES } as unknown as LocalSlots;
+    const slots = { ...NO_SLOTS, execute };
     const send = (_to: number, stream: string, bytes: Buffer): boolean => {
       if (stream === 'request') forwarder.onRequest(1, bytes);
       else forwarder.onReply(bytes);

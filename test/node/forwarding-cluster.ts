@@ -1,4 +1,5 @@
 /** The view of the cluster for a `Forwarder` whose peers are all reachable, and whose writes get no ids. */
+import assert from 'node:assert/strict';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { ForwardingCluster, LocalSlots } from '../../src/node/routing/forwarder.js';
 import { UNKNOWN_PROGRESS } from '../../src/slot/apply/term-history.js';
@@ -13,10 +14,20 @@ export const CLUSTER: ForwardingCluster = {
 
 export const SETTINGS = { requestTimeoutMs: 5000 };
 
-/** The outcomes of a node that has no replicas. */
-export const NO_OUTCOMES: LocalSlots['outcomes'] = {
-  answer: () => [],
-  termProgress: () => UNKNOWN_PROGRESS,
-  onRejected: () => {},
-  vetting: { admit: () => () => {} },
+/** A node that has no replicas. Tests override the methods that they need, so that none is missing. */
+export const NO_SLOTS: LocalSlots = {
+  readNow: () => undefined,
+  execute: () => assert.fail('the node has no replicas'),
+  leadership: () => ({ nodeId: 0, term: 0 }),
+  rangeOf: () => undefined,
+  appliedPosition: () => undefined,
+  outcomes: {
+    answer: () => [],
+    termProgress: () => UNKNOWN_PROGRESS,
+    onRejected: () => {},
+    vetting: { admit: () => () => {} },
+  },
+  removalProof: () => ({ verdict: 'unknown', term: 0 }),
+  queryAcks: (_groupId, query) => query.reply({ kind: 'rejected' }),
+  removeWaiter: () => {},
 };

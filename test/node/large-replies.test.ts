@@ -9,24 +9,21 @@ import { array, bulk, type Reply } from '../../src/resp/reply.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
 import { joinAll, startNode, type TestNode } from '../rpc/loopback.js';
-import { CLUSTER, NO_OUTCOMES, SETTINGS } from './forwarding-cluster.js';
+import { CLUSTER, NO_SLOTS, SETTINGS } from './forwarding-cluster.js';
 
 const ITEMS = 50;
 const ITEM_BYTES = 400_000;
 
 /** Replies immediately: with 20 MB to the command `large`, and with an echo to any other. */
-const slots = {
-  outcomes: NO_OUTCOMES,
-  readNow: (
-    _groupId: number,
-    _session: string,
-    { commands }: { commands: readonly (readonly Buffer[])[] },
-  ) => {
-    const name = commands[0]![0]!;
+const slots: LocalSlots = {
+  ...NO_SLOTS,
+  readNow: (_groupId, _session, body) => {
+    assert.ok(body.kind === 'pipelined');
+    const name = body.commands[0]![0]!;
     if (name.toString() !== 'large') return [bulk(name)];
     return [array(Array.from({ length: ITEMS }, (_, at) => bulk(Buffer.alloc(ITEM_BYTES, `${at}`))))];
   },
-} as unknown as LocalSlots;
+};
 
 function forwarderOf({ transport }: TestNode): Forwarder {
   const forwarder = new Forwarder(systemEnv(silentLog), transport, slots, CLUSTER, SETTINGS);

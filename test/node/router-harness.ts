@@ -22,7 +22,7 @@ import type { ApplyProgress, LogPosition } from '../../src/slot/apply/applier.js
 import type { RejectionReason, SlotRequest } from '../../src/slot/requests/request.js';
 import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { VirtualClock } from '../pm/virtual-env.js';
-import { NO_OUTCOMES } from './forwarding-cluster.js';
+import { NO_SLOTS } from './forwarding-cluster.js';
 
 export const SELF = 1;
 export const GROUP = 7;
@@ -74,6 +74,7 @@ export class RouterHarness {
 
   constructor(settings = { requestTimeoutMs: 5000, noLeaderTimeoutMs: 2000 }) {
     const slots = {
+      ...NO_SLOTS,
       readNow: (_groupId: number, session: string) => this.onReadNow(session),
       execute: (groupId: number, request: SlotRequest<Reply, Payload>, expectedTerm: number): void => {
         const call = {
@@ -86,12 +87,9 @@ export class RouterHarness {
         this.onLocal?.(call);
       },
       leadership: () => this.localLeadership,
-      rangeOf: () => undefined,
       appliedPosition: () => this.localApplied,
-      outcomes: NO_OUTCOMES,
       removalProof: () => this.localRemovalProof,
       queryAcks: (_groupId: number, query: AckQuery) => this.onAcks(query),
-      removeWaiter: () => {},
     };
     this.forwarder = new Forwarder(
       this.env,
