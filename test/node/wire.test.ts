@@ -26,7 +26,7 @@ const bytes = fc.uint8Array({ maxLength: 40 }).map((one) => Buffer.from(one));
  */
 const command = fc
   .array(bytes, { maxLength: 4 })
-  .filter(([name]) => name === undefined || name.length === 0 || name[0]! > 1);
+  .filter(([name]) => name === undefined || name.length === 0 || name[0]! > 2);
 const request: fc.Arbitrary<WireRequest> = fc.oneof(
   fc.record({ kind: fc.constant('leader' as const), requestId: id, groupId: id }, PLAIN),
   fc.record(

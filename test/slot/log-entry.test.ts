@@ -12,10 +12,10 @@ import {
 import { FormatError } from '../../src/util/bytes.js';
 
 const argument = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
-/** Command names never start with the bytes that mark internal commands and users. */
+/** Command names never start with the bytes that mark internal commands, users and flags. */
 const command = fc
   .array(argument, { maxLength: 4 })
-  .filter(([name]) => name === undefined || name.length === 0 || name[0]! > 1);
+  .filter(([name]) => name === undefined || name.length === 0 || name[0]! > 2);
 const body = fc.record(
   {
     kind: fc.constantFrom('pipelined' as const, 'atomic' as const),
