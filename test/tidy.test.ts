@@ -191,7 +191,7 @@ const LINES_MAX = 550;
 const FUNCTION_LINES_MAX = 60;
 
 /** Files that no other source file imports: the entry points, and the engine that the simulator uses. */
-const ENTRIES = ['cli/main.ts', 'index.ts', 'storage/engine/memory-engine.ts'];
+const ENTRIES = ['cli/main.ts', 'index.ts', 'node/disk/storage-thread.ts', 'storage/engine/memory-engine.ts'];
 
 /** These files explain or forbid the old terms. */
 const NAMING_OLD_TERMS = ['test/deny-list.ts', 'test/tidy.test.ts', 'docs/reference/glossary.md'];

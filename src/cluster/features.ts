@@ -20,7 +20,7 @@
  *   metadata can be stored in a slot.
  * - Level 7: the commands and options of Redis 7.4; replica consistency checks; range checks when an entry is
  *   applied; the value log; exactly-once forwarding; size limits and eviction.
- * - Level 8: corrections that change how an entry is applied or what nodes send to each other.
+ * - Level 8: a more compact value log; corrections that change how an entry is applied or what nodes send to each other.
  */
 export const FEATURE_LEVEL = 8;
 
@@ -76,8 +76,8 @@ export const CA_ROTATION_LEVEL = 7;
  * decrease.
  */
 export const CLUSTER_CLOCK_LEVEL = 7;
-/** Nodes below this level cannot read a value log, so none is created while a node may still be downgraded. */
-export const VALUE_LOG_LEVEL = 7;
+/** Nodes below this level cannot read the blocks of the value log, so none is written while a node may still be downgraded. */
+export const VALUE_LOG_LEVEL = 8;
 /** Nodes below this level can read neither the ids of forwarded writes nor log entries with receipts. */
 export const WRITE_IDS_LEVEL = 7;
 /** Nodes below this level cannot report how much of a term's log was committed. */

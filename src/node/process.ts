@@ -32,8 +32,6 @@ import { SyncMarkFile } from '../storage/binlog/sync-mark.js';
 import { isCorruption } from '../storage/corruption.js';
 import { DiskFull } from '../storage/disk-full.js';
 import { CRITICAL_FRACTION } from '../storage/disk-space.js';
-import type { Engine } from '../storage/engine/engine.js';
-import { openReopeningEngine } from '../storage/engine/reopening-engine.js';
 import { nodeFiles } from '../storage/node-files.js';
 import { ActivityReader } from './admin/activity.js';
 import { diskStats } from './admin/disk-stats.js';
@@ -69,12 +67,7 @@ import {
   resolvePorts,
 } from './disk/data-directory-check.js';
 import { measureDiskUsage } from './disk/disk-usage.js';
-import {
-  createEngineOpener,
-  type EngineOpener,
-  markEngineSuspect,
-  type NodeDisk,
-} from './disk/engine-lifecycle.js';
+import { createEngineOpener, markEngineSuspect, type NodeDisk } from './disk/engine-lifecycle.js';
 import { LevelRepair } from './disk/engine-repair.js';
 import { ManualCompaction } from './disk/manual-compaction.js';
 import { measureSlots } from './disk/measure-slots.js';
@@ -181,16 +174,17 @@ export async function runNode(
 }
 
 /** Returns the node's storage on the real file system and LevelDB, as opposed to the simulator's. */
-export function realDisk({ dataDir, poolBytes, freeBytesMin }: NodeConfig, env?: Env): NodeDisk {
+export function realDisk(config: NodeConfig, env?: Env): NodeDisk {
+  const { dataDir, poolBytes, freeBytesMin, inlineReadMicros } = config;
+  const files = nodeFiles(dataDir, { jobs: env?.jobs });
   const options = {
-    openFilesMax: openTablesMax(poolBytes),
+    openFilesMax: openTablesMax(poolBytes, nodeMemoryBytes(memoryLimits(), config.memoryPercent)),
     writeBufferBytes: writeBufferBytes(poolBytes),
     freeBytesMin,
+    reopenFreeBytesMin: Math.min(engineOpenDiskBytes(poolBytes), freeBytesMin * CRITICAL_FRACTION),
+    inlineReadMicros,
   };
-  return {
-    files: nodeFiles(dataDir, { jobs: env?.jobs }),
-    engine: (env, fatal) => createEngineOpener(dataDir, options, env, fatal),
-  };
+  return { files, engine: (env, fatal) => createEngineOpener({ dataDir, files }, options, env, fatal) };
 }
 
 class NodeProcess {
@@ -386,7 +380,7 @@ class NodeProcess {
       env,
       files: disk.files,
       name: config.name,
-      ...this.createEngineOpener(),
+      ...disk.engine(env, this.fatal),
       engineRepair: new LevelRepair(config.dataDir, env.log),
       syncMark: new SyncMarkFile(env, config.dataDir),
       connectPeers: (identity) => this.connectPeers(identity),
@@ -422,36 +416,6 @@ class NodeProcess {
     const { traceEndpoint: endpoint, tracePerThousand: perThousand, name } = this.config;
     if (endpoint === undefined) return undefined;
     return new SpanExporter(this.env, { endpoint, perThousand, nodeName: name });
-  }
-
-  /**
-   * Wraps the engine so that, when the disk is full, it waits for free space and then reopens.
-   * `replaceEngine` replaces the engine only the first time; later attempts reopen the replacement.
-   */
-  private createEngineOpener(): EngineOpener {
-    const { config, disk, env } = this;
-    const directory = disk.engine(env, this.fatal);
-    const openReopening = (open: () => Promise<Engine>): Promise<Engine> =>
-      openReopeningEngine({
-        env,
-        open,
-        freeBytes: () => disk.files.freeBytes(),
-        reopenFreeBytesMin: Math.min(
-          engineOpenDiskBytes(config.poolBytes),
-          config.freeBytesMin * CRITICAL_FRACTION,
-        ),
-      });
-    return {
-      openEngine: () => openReopening(() => directory.openEngine()),
-      replaceEngine: () => {
-        let open = (): Promise<Engine> => directory.replaceEngine();
-        return openReopening(() => {
-          const openThisTime = open;
-          open = () => directory.openEngine();
-          return openThisTime();
-        });
-      },
-    };
   }
 
   private async connectPeers(identity: Identity): Promise<PeerTransport> {

@@ -2,6 +2,7 @@
  * The interfaces through which a node performs I/O and notifies observers. `node/process.ts` implements them
  * for a real process, and the simulator replaces them with fakes.
  */
+
 import type { Boot, PlacementClient } from '../cluster/topology.js';
 import type { PeerTransport } from '../rpc/transport/transport.js';
 import type { Env } from '../runtime/env.js';
@@ -9,6 +10,7 @@ import type { BinlogEntry } from '../storage/binlog/binlog.js';
 import type { SyncMark } from '../storage/binlog/sync-mark.js';
 import type { Engine, EngineRange } from '../storage/engine/engine.js';
 import type { Files } from '../storage/files.js';
+import type { ValueLogOwner } from '../storage/values/options.js';
 import type { Identity } from './identity/data-directory.js';
 import type { RollbackGuard } from './identity/rollback-guard.js';
 import type { NodeSlot } from './node-slot.js';
@@ -23,9 +25,10 @@ export interface NodeRuntime {
   readonly files: Files;
   /** The node's name, as shown to operators. */
   readonly name?: string;
-  openEngine(): Promise<Engine>;
+  /** Opens the engine with its checksums and its value log (`node/disk/engine-stack.ts`). */
+  openEngine(owner: ValueLogOwner): Promise<Engine>;
   /** Moves a corrupt engine to a quarantine directory and opens an empty one. */
-  replaceEngine?(): Promise<Engine>;
+  replaceEngine?(owner: ValueLogOwner): Promise<Engine>;
   readonly engineRepair?: EngineRepair;
   readonly syncMark?: SyncMark;
   /** Opens the streams to and from the peers, using this identity. Called once. */

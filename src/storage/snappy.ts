@@ -91,20 +91,21 @@ function writeCopy(distance: number, length: number, out: Buffer, start: number)
 }
 
 /**
- * Decompresses `input`, and throws `CorruptionError` if it is invalid. With `prefixBytes`, it stops early and
- * returns at least that many bytes. `allocate` supplies the output buffer, which may be larger than requested.
+ * Decompresses `input` from offset `start` on, and throws `CorruptionError` if it is invalid. With `prefixBytes`, it
+ * may stop once it has that many bytes. `allocate` supplies the output buffer, which may be larger than requested.
  */
 export function decompressSnappy(
   input: Buffer,
+  start = 0,
   prefixBytes = Number.POSITIVE_INFINITY,
   allocate: (bytes: number) => Buffer = Buffer.allocUnsafe,
 ): Buffer {
-  let at = 0;
+  let at = start;
   let total = 0;
-  do {
-    assertValid(at < Math.min(5, input.length));
-    total += (input[at]! & 127) * 128 ** at;
-  } while (input[at++]! >= 128);
+  for (let scale = 1; at === start || input[at - 1]! >= 128; scale *= 128) {
+    assertValid(at < Math.min(start + 5, input.length));
+    total += (input[at++]! & 127) * scale;
+  }
   assertValid(total <= input.length * EXPANSION_MAX);
   const out = allocate(total);
   let filled = 0;

@@ -127,6 +127,13 @@ export class ByteWriter {
     return this.buffer.subarray(0, this.used);
   }
 
+  /** Returns the bytes written so far, and starts over. They are valid until the next write. */
+  take(): Buffer {
+    const bytes = this.finish();
+    this.used = 0;
+    return bytes;
+  }
+
   private reserve(count: number): void {
     if (this.used + count <= this.buffer.length) return;
     const grown = Buffer.allocUnsafe(Math.max(this.buffer.length * 2, this.used + count));

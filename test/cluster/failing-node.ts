@@ -52,8 +52,8 @@ await runNode(config, [], {
   engine: (env, fatal) => {
     const { openEngine, replaceEngine } = disk.engine(env, fatal);
     return {
-      openEngine: async () => watchedEngine(await openEngine(), listen),
-      replaceEngine: async () => watchedEngine(await replaceEngine(), listen),
+      openEngine: async (owner) => watchedEngine(await openEngine(owner), listen),
+      replaceEngine: async (owner) => watchedEngine(await replaceEngine(owner), listen),
     };
   },
 });

@@ -1,7 +1,7 @@
 /**
  * Golden test of the value log's bytes on disk: its files, and the rows that it stores in the tree. Released
  * data must stay readable, so never change these bytes. The compressor and the choice of samples may change,
- * and the second test therefore writes values that leave them no choice.
+ * and the values are therefore chosen to leave them little choice.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -33,42 +33,89 @@ const BATCH = [
 ];
 
 const PATH = 'engine/values/000001.vlog';
-const FILE = hex(
-  '864c3a3e 00000028 02 046b657931 08 046b657932 09 11 40 6162636465666768 696a6b6c6d6e6f7071' +
-    'e8d16715 00000015 01 046b657933 1e 1e 0072 720100',
-);
-/** The rows of the tree, without their checksums. */
-const ROWS = [
-  ['00000000 f0 00000001', '3d 00'],
-  ['00000000 f1 00000000', '02'],
-  ['00000000 f2 6b657933 00000001 00000028', '3d'],
-  ['00000000 ff 00000000', '00000004'],
-  ['6b657931', 'ff01 00000001 00000000 00000028 00 00000008 616263'],
-  ['6b657932', 'ff01 00000001 00000000 00000028 01 00000009 696a6b'],
-  ['6b657933', 'ff01 00000001 00000028 00000015 00 0000001e 727272'],
+const ALL_ROWS = { from: hex('00'), to: hex('ff') };
+const IN_TREE = [
   ['6b657934', '736d616c6c'],
   ['6b657935', 'ff00 ff01'],
-].map(([key, value]) => [hex(key!), hex(value!)] as const);
+];
+/** The rows of the tree are without their checksums. */
+const LEVEL_7 = {
+  file: '864c3a3e 00000028 02 046b657931 08 046b657932 09 11 40 6162636465666768 696a6b6c6d6e6f7071 e8d16715 00000015 01 046b657933 1e 1e 0072 720100',
+  rows: [
+    ['00000000 f0 00000001', '3d 00'],
+    ['00000000 f1 00000000', '02'],
+    ['00000000 f2 6b657933 00000001 00000028', '3d'],
+    ['00000000 ff 00000000', '00000004'],
+    ['6b657931', 'ff01 00000001 00000000 00000028 00 00000008 616263'],
+    ['6b657932', 'ff01 00000001 00000000 00000028 01 00000009 696a6b'],
+    ['6b657933', 'ff01 00000001 00000028 00000015 00 0000001e 727272'],
+    ...IN_TREE,
+  ],
+};
+const LEVEL_8 = {
+  file: '63ae3077 00000027 00 1d 34 046b657931 08 6162636465666768 010e 28 32 09 696a6b6c6d6e6f7071 f99e93a8 00000015 00 24 18 046b657933 1e 72 720100',
+  rows: [
+    ['00000000 f0 00000001', '3c 00'],
+    ['00000000 f1 00000000', '02'],
+    ['00000000 f2 6b657933 00000001 00000027', '3c'],
+    ['00000000 ff 00000000', '00000005'],
+    ['6b657931', 'ff02 01 00 27 00 08 616263'],
+    ['6b657932', 'ff02 01 00 27 0e 09 696a6b'],
+    ['6b657933', 'ff02 01 27 15 00 1e 727272'],
+    ...IN_TREE,
+  ],
+};
 
-test('the recorded bytes can be read and garbage collected', async () => {
-  const disk = new ValueLogDisk(SETTINGS);
-  await disk.files.writeFileAtomic(PATH, FILE);
+async function diskWith({ file, rows }: typeof LEVEL_7, settings = SETTINGS): Promise<ValueLogDisk> {
+  const disk = new ValueLogDisk(settings);
+  await disk.files.writeFileAtomic(PATH, hex(file));
   await disk.tree.write(
-    ROWS.map(([key, value]) => ({ kind: 'put', key, value })),
+    rows.map(([key, value]) => ({ kind: 'put', key: hex(key!), value: hex(value!) })),
     SYNCED,
   );
-  const engine = await disk.open();
-  assert.deepEqual(await readModel(engine), withBatch(new Map(), BATCH));
-  const overwrite = put('key3', 'new');
-  await engine.write([overwrite], SYNCED);
-  await reclaim(engine, 'all');
-  assert.deepEqual(disk.logPaths, ['engine/values/000002.vlog']);
-  assert.deepEqual(await readModel(engine), withBatch(new Map(), [...BATCH, overwrite]));
-});
+  return disk;
+}
+
+for (const [level, recorded] of [LEVEL_7, LEVEL_8].entries())
+  test(`the recorded bytes of level ${7 + level} can be read, appended to and garbage collected`, async () => {
+    const disk = await diskWith(recorded);
+    const engine = await disk.open();
+    assert.deepEqual(await readModel(engine), withBatch(new Map(), BATCH));
+    const later = [put('key3', 'new'), put('key6', 'in the same file')];
+    await engine.write(later, SYNCED);
+    assert.deepEqual(disk.logPaths, [PATH]);
+    await reclaim(engine, 'all');
+    assert.deepEqual(disk.logPaths, ['engine/values/000002.vlog']);
+    assert.deepEqual(await readModel(engine), withBatch(new Map(), [...BATCH, ...later]));
+  });
 
 test('the value log writes the recorded bytes', async () => {
   const disk = new ValueLogDisk(SETTINGS);
   await (await disk.open()).write(BATCH, SYNCED);
-  assert.deepEqual(disk.files.content, new Map([[PATH, FILE]]));
-  assert.deepEqual(await readAllRows(disk.tree, { from: hex('00'), to: hex('ff') }), ROWS);
+  assert.deepEqual(disk.files.content, new Map([[PATH, hex(LEVEL_8.file)]]));
+  assert.deepEqual(
+    await readAllRows(disk.tree, ALL_ROWS),
+    LEVEL_8.rows.map((row) => row.map(hex)),
+  );
+});
+
+test('a log of level 7 is collected without anything that its release could not read', async () => {
+  const disk = await diskWith(LEVEL_7);
+  disk.mayCreate = false;
+  const engine = await disk.open();
+  const later = [put('key3', 'a large value')];
+  await engine.write(later, SYNCED);
+  await reclaim(engine, 'all');
+  assert.deepEqual(await readModel(engine), withBatch(new Map(), [...BATCH, ...later]));
+  assert.deepEqual([disk.logPaths, await disk.separatedKeys()], [[], []]);
+  assert.deepEqual(await disk.tree.get(hex('00000000 ff 00000000')), hex('00000004'));
+});
+
+test('the values that level 7 kept in the tree are migrated once', async () => {
+  const disk = await diskWith(LEVEL_7, { ...SETTINGS, valueBytesMin: 4 });
+  await reclaim(await disk.open(), 'worthwhile');
+  assert.deepEqual(await disk.separatedKeys(), ['key1', 'key2', 'key3', 'key4']);
+  const engine = await disk.open();
+  assert.deepEqual(await readModel(engine), withBatch(new Map(), BATCH));
+  assert.deepEqual(await disk.tree.get(hex('00000000 f1 00000000')), hex('02'));
 });

@@ -30,7 +30,7 @@ test('the budgets of a node fit into its container and its heap', () => {
       const limits = { totalBytes: mib * MIB, heapBytes: heapMib * MIB };
       const config = { ...LARGEST, ...memoryDefaults(limits) };
       const { poolBytes } = config;
-      const engineBytes = 2 * writeBufferBytes(poolBytes) + (openTablesMax(poolBytes) * MIB) / 8;
+      const engineBytes = 2 * writeBufferBytes(poolBytes) + openTablesMax(poolBytes, mib * MIB) * 96 * 1024;
       assert.ok(
         1.4 * (poolBytes + dirtyBytesLimit(config)) + engineBytes + 150 * MIB < mib * MIB,
         `${mib} MiB`,

@@ -9,13 +9,12 @@ import { run } from '../../testkit/child.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 const MIB = 1024 * 1024;
-const TABLE_MEMORY_MIB = 0.125;
+const TABLE_MEMORY_MIB = 96 / 1024;
 
-test('open LevelDB tables get a quarter of the pool size, within limits', () => {
-  assert.equal(openTablesMax(256 * MIB) * TABLE_MEMORY_MIB, 64);
-  assert.equal(openTablesMax(1024 * MIB) * TABLE_MEMORY_MIB, 256);
-  assert.equal(openTablesMax(16 * MIB), 64, 'LevelDB needs a minimum number of open tables');
-  assert.equal(openTablesMax(1024 * 1024 * MIB), 8192);
+test("open LevelDB tables get a quarter of the pool size or a sixteenth of the node's memory, within a limit", () => {
+  assert.equal(openTablesMax(384 * MIB, 1024 * MIB) * TABLE_MEMORY_MIB, 96);
+  assert.equal(openTablesMax(16 * MIB, 3072 * MIB) * TABLE_MEMORY_MIB, 192);
+  assert.equal(openTablesMax(1024 * 1024 * MIB, 4096 * 1024 * MIB), 8192);
 });
 
 test('the memtable size follows the pool size, within limits', () => {

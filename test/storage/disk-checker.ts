@@ -174,9 +174,9 @@ function readState({ engine, files }: SimMachine, stateId: number): StoredRows {
   const rows = rowsIn(engine, stateRange(stateId)).map(([key, stored]) => {
     const pointer = ROW_LAYOUT.isSeparable(key) ? parsePointer(stored) : undefined;
     if (pointer === undefined) return [key, stored] as const;
-    const { file, offset, blockBytes, index } = pointer;
+    const { file, offset, blockBytes } = pointer;
     const block = new Block(content.get(valueFilePath(file))!.subarray(offset, offset + blockBytes), pointer);
-    return [key, block.values([index])[0]!] as const;
+    return [key, block.value(key, pointer)] as const;
   });
   return readRows(stateId, rows);
 }

@@ -1,10 +1,11 @@
 /** Contract tests that every engine must pass, and tests of the in-memory engine's crash simulation. */
+import { openThreaded } from './threaded.js';
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
+import { isVersionRow, withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineIterator, EngineRange, EngineWrite } from '../../src/storage/engine/engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
@@ -18,12 +19,23 @@ interface Subject {
   reopen(): Promise<Engine>;
 }
 
-async function withLevelEngine(run: (subject: Subject) => Promise<void>): Promise<void> {
+function withLevelEngine(run: (subject: Subject) => Promise<void>): Promise<void> {
+  return withDirectory((root) => openLevelEngine(join(root, 'deep', 'engine')), run);
+}
+
+function withThreadedEngine(run: (subject: Subject) => Promise<void>): Promise<void> {
+  return withDirectory(openThreaded, run);
+}
+
+async function withDirectory(
+  open: (root: string) => Promise<Engine>,
+  run: (subject: Subject) => Promise<void>,
+): Promise<void> {
   const root = temporaryDirectory();
-  let engine = await openLevelEngine(join(root, 'deep', 'engine'));
+  let engine = await open(root);
   const reopen = async (): Promise<Engine> => {
     await engine.close();
-    engine = await openLevelEngine(join(root, 'deep', 'engine'));
+    engine = await open(root);
     return engine;
   };
   try {
@@ -94,7 +106,7 @@ async function drain(iterator: EngineIterator, count: number, steps: number[] = 
   for (let page = await iterator.next(count); page.length > 0; page = await iterator.next(count)) {
     assert.ok(page.length <= count);
     steps.push(page.length);
-    for (const [key] of page) keys.push(key.toString('latin1'));
+    for (const [key] of page) if (!isVersionRow({ kind: 'delete', key })) keys.push(key.toString('latin1'));
   }
   await iterator.close();
   return keys;
@@ -105,6 +117,7 @@ for (const [name, withEngine] of [
   ['memory', withMemoryEngine],
   ['sealed', withChecksumEngine],
   ['value log', withValueLogEngine],
+  ['threaded', withThreadedEngine],
 ] as const) {
   test(`${name}: the puts and deletes of a batch are all applied`, () =>
     withEngine(async ({ engine }) => {

@@ -69,7 +69,7 @@ test('any input round-trips, and a prefix can be decompressed on its own', () =>
     const compressed = compress(bytes);
     assert.deepEqual(decompressSnappy(compressed), bytes);
     const prefixBytes = position % (bytes.length + 1);
-    const prefix = decompressSnappy(compressed, prefixBytes, (size) => Buffer.alloc(size + 10));
+    const prefix = decompressSnappy(compressed, 0, prefixBytes, (size) => Buffer.alloc(size + 10));
     assert.ok(prefix.length >= prefixBytes);
     assert.deepEqual(prefix, bytes.subarray(0, prefix.length));
   });
@@ -90,7 +90,7 @@ test('long literals and repetitions around the maximum distance round-trip', () 
 test('repetitive data shrinks, and a prefix does not decompress the remainder', () => {
   const compressed = compress(Buffer.alloc(100_000, 'a short text'));
   assert.ok(compressed.length < 5000);
-  assert.ok(decompressSnappy(compressed, 100).length < 200);
+  assert.ok(decompressSnappy(compressed, 0, 100).length < 200);
 });
 
 test('invalid input is rejected', () => {
@@ -119,7 +119,7 @@ test('corrupt input is rejected, or at least never exposes uninitialized memory'
     compressed[at] = byte;
     const decompressInto = (fill: number): Buffer | undefined => {
       try {
-        return decompressSnappy(compressed, undefined, (size) => Buffer.alloc(size, fill));
+        return decompressSnappy(compressed, 0, undefined, (size) => Buffer.alloc(size, fill));
       } catch (error) {
         assert.ok(error instanceof CorruptionError);
         return undefined;

@@ -45,19 +45,20 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
     account.limitBytes = Math.min(account.limitBytes, totalBytes / 16);
 }
 
-/** Memory used by the index and filter of one open LevelDB table file, if its rows are small. */
-const TABLE_MEMORY_BYTES = 128 * 1024;
-const OPEN_TABLES_MIN = 64;
+/** Memory used by the index and filter of one open LevelDB table file, if its rows are pointers. */
+const TABLE_MEMORY_BYTES = 96 * 1024;
 /** Maximum number of open table files. Each uses a file descriptor. */
 const OPEN_TABLES_MAX = 8192;
 
 /**
- * Returns how many table files the engine may keep open, so that they use at most a quarter of the buffer
- * pool's size.
+ * Returns how many table files the engine may keep open. A read that has to open one takes twenty times as long, so
+ * they may use a quarter of the buffer pool's size, or a sixteenth of the node's memory if that is more.
  */
-export function openTablesMax(poolBytes: number): number {
-  const wanted = Math.floor(poolBytes / 4 / TABLE_MEMORY_BYTES);
-  return Math.max(OPEN_TABLES_MIN, Math.min(wanted, OPEN_TABLES_MAX));
+export function openTablesMax(poolBytes: number, memoryBytes: number): number {
+  return Math.min(
+    Math.floor(Math.max(poolBytes / 4, memoryBytes / 16) / TABLE_MEMORY_BYTES),
+    OPEN_TABLES_MAX,
+  );
 }
 
 const WRITE_BUFFER_BYTES_MIN = 16 * MIB;

@@ -1,5 +1,5 @@
 /**
- * Lifecycle of a node's storage engine (LevelDB): the engine is opened if its directory is intact, replaced
+ * Lifecycle of a node's storage engine: the engine is opened in its own thread if its directory is intact, replaced
  * if it is corrupt, and scrubbed while it runs.
  *
  * The table files (SSTables) of a large engine are verified in the background after it has opened:
@@ -11,23 +11,23 @@
 import { writeFileSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
 import type { Env } from '../../runtime/env.js';
 import type { Job } from '../../runtime/jobs/job.js';
+import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
 import { isCorruption } from '../../storage/corruption.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import { openEngineDirectory, quarantineEngine } from '../../storage/engine/engine-directory.js';
+import { quarantineEngine } from '../../storage/engine/engine-directory.js';
 import { checkTableFile } from '../../storage/engine/level-check.js';
-import type { LevelEngineOptions } from '../../storage/engine/level-engine.js';
-import { exhaustMmapLimit, lowerCompactionPriority } from '../../storage/engine/level-process.js';
+import { lowerCompactionPriority } from '../../storage/engine/level-process.js';
 import type { Files } from '../../storage/files.js';
+import { openThreadedEngine } from '../../storage/thread/threaded-engine.js';
+import type { ValueLogOwner } from '../../storage/values/options.js';
 import { CORRUPTION_FILE } from '../replicas/corrupt-replicas.js';
+import type { NodeRuntime } from '../runtime.js';
+import { type EngineOptions, SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data.js';
 
-/** Opens or replaces a node's engine. */
-export interface EngineOpener {
-  openEngine(): Promise<Engine>;
-  /** Moves the current engine to a quarantine directory and creates an empty one. */
-  replaceEngine(): Promise<Engine>;
-}
+export type EngineOpener = Required<Pick<NodeRuntime, 'openEngine' | 'replaceEngine'>>;
 
 /** The storage of a node process. */
 export interface NodeDisk {
@@ -47,62 +47,52 @@ export function markEngineSuspect(dataDir: string): void {
 }
 
 export function createEngineOpener(
-  dataDir: string,
-  options: LevelEngineOptions,
+  { dataDir, files }: { readonly dataDir: string; readonly files: Files },
+  options: EngineOptions,
   env: Env,
   fatal: (error: unknown) => void,
 ): EngineOpener {
   const path = join(dataDir, 'engine');
   let scrubJob: Job | undefined;
-  const scratchPath = join(dataDir, 'engine-process');
-  const warnOnError = (message: string) => (error: unknown) => env.log.warn(message, { why: String(error) });
-  const disableMmap = (): Promise<void> =>
-    exhaustMmapLimit(scratchPath).catch(
-      warnOnError('failed to disable memory mapping of engine table files'),
-    );
-  const onRepaired = (rows: number): void =>
-    env.log.info(
-      'rewrote storage engine rows that were written by an earlier release, to prevent stale reads',
-      {
-        rows,
-      },
-    );
-  const open = async (suspect: boolean): Promise<Engine> => {
-    const { engine, unchecked } = await openEngineDirectory(path, {
-      ...options,
-      onLargeTables: disableMmap,
-      onRepaired,
-      suspect,
-    });
+  const scrubTables = (names: readonly string[]): void => {
     scrubJob?.cancel();
     scrubJob = env.jobs.open({ kind: 'scrub', subject: 'table files' });
     scrubJob
-      .run((job) => scrub(env, path, unchecked, job))
+      .run((job) => scrub(env, path, names, job))
       .catch((error) => {
         if (isCorruption(error)) env.log.error('the storage engine is corrupt', { damage: error.message });
         fatal(error);
       });
-    return engine;
   };
+  const open = (owner: ValueLogOwner, isSuspect: boolean): Promise<Engine> => {
+    const workerData: StorageThreadData = { dataDir, options, valueLog: owner.settings, isSuspect };
+    const thread = new Worker(new URL('./storage-thread.js', import.meta.url), { workerData });
+    return openThreadedEngine(thread, { ...owner, env, files, layout: ROW_LAYOUT, path, scrubTables, fatal });
+  };
+  let priorityLowered: Promise<void> | undefined;
   return {
-    openEngine: async () => {
-      await lowerCompactionPriority(scratchPath).catch(
-        warnOnError(
+    openEngine: async (owner) => {
+      priorityLowered ??= lowerCompactionPriority(join(dataDir, SCRATCH_DIRECTORY)).catch((error) =>
+        env.log.warn(
           'failed to lower the priority of the compaction thread; compactions run at normal priority',
+          {
+            why: String(error),
+          },
         ),
       );
-      const suspect =
+      await priorityLowered;
+      const isSuspect =
         (await exists(join(dataDir, CORRUPTION_FILE))) || (await exists(join(dataDir, SUSPECT_FILE)));
-      const engine = await open(suspect);
+      const engine = await open(owner, isSuspect);
       await rm(join(dataDir, SUSPECT_FILE), { force: true });
       return engine;
     },
-    replaceEngine: async () => {
+    replaceEngine: async (owner) => {
       scrubJob?.cancel();
       env.log.warn('moved the corrupt storage engine to a quarantine directory', {
         folder: await quarantineEngine(path),
       });
-      return open(false);
+      return open(owner, false);
     },
   };
 }

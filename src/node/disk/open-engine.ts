@@ -16,13 +16,9 @@ import {
 } from '../../slot/checkpoint/stored-states.js';
 import { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
 import { stateRange } from '../../slot/model/key-encoding.js';
-import { InlineReads } from '../../slot/state/pool/inline-reads.js';
-import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
 import { catchCorruption, isCorruption } from '../../storage/corruption.js';
-import { openChecksumEngine } from '../../storage/engine/checksum-engine.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import type { CorruptionListener, ValueLogDeps, ValueLogSettings } from '../../storage/values/options.js';
-import { openValueLogEngine } from '../../storage/values/value-log-engine.js';
+import type { CorruptionListener, ValueLogOwner, ValueLogSettings } from '../../storage/values/options.js';
 import { plural } from '../../util/plural.js';
 import { IDENTITY_FILE, type Identity } from '../identity/data-directory.js';
 import { readJson } from '../identity/json-files.js';
@@ -45,31 +41,11 @@ export async function openNodeEngine(
   settings: ValueLogSettings,
   featureLevel: () => number,
   listener?: CorruptionListener,
-  inlineReads = new InlineReads({}),
 ): Promise<OpenedEngine> {
   const corruptionLog = new CorruptionLog(runtime.files);
   await corruptionLog.load();
-  const { env, files } = runtime;
   const mayCreate = (): boolean => featureLevel() >= VALUE_LOG_LEVEL;
-  const readInline = <Result>(read: () => Result): Result | undefined => {
-    const startedMs = inlineReads.begin(env);
-    if (startedMs === undefined) return undefined;
-    const result = read();
-    inlineReads.end(env, startedMs);
-    return result;
-  };
-  return {
-    ...(await openOrReplace(runtime, {
-      env,
-      files,
-      settings,
-      layout: ROW_LAYOUT,
-      mayCreate,
-      listener,
-      readInline,
-    })),
-    corruptionLog,
-  };
+  return { ...(await openOrReplace(runtime, { settings, mayCreate, listener })), corruptionLog };
 }
 
 /** Records the replicas whose rows the engine has lost as corrupt. Must be called before any replica is opened. */
@@ -90,32 +66,28 @@ export async function recordEngineLosses(
 
 async function openOrReplace(
   runtime: NodeRuntime,
-  values: ValueLogDeps,
+  owner: ValueLogOwner,
 ): Promise<Omit<OpenedEngine, 'corruptionLog'>> {
   try {
-    return await openAndRead(() => runtime.openEngine(), values);
+    return await openAndRead(runtime.openEngine(owner));
   } catch (error) {
     if (!isCorruption(error) || runtime.replaceEngine === undefined) throw error;
     await requireNoSoleReplicas(runtime, error);
     if (await runtime.engineRepair?.excise()) {
-      const repaired = await openAndRead(() => runtime.openEngine(), values).catch(catchCorruption);
+      const repaired = await openAndRead(runtime.openEngine(owner)).catch(catchCorruption);
       if (!(repaired instanceof Error)) return repaired;
     }
     const { replaceEngine } = runtime;
     runtime.env.log.error('the storage engine is corrupt; replacing it with an empty one', {
       damage: error.message,
     });
-    return openAndRead(() => replaceEngine(), values);
+    return openAndRead(replaceEngine(owner));
   }
 }
 
-async function openAndRead(
-  open: () => Promise<Engine>,
-  values: ValueLogDeps,
-): Promise<Omit<OpenedEngine, 'corruptionLog'>> {
-  let opened = await open();
+async function openAndRead(opening: Promise<Engine>): Promise<Omit<OpenedEngine, 'corruptionLog'>> {
+  const opened = await opening;
   try {
-    opened = await openValueLogEngine(await openChecksumEngine(opened), values);
     const engine = await RangeMappedEngine.open(opened);
     return { engine, states: await readStoredStates(engine) };
   } catch (error) {

@@ -7,7 +7,6 @@ import {
   maxSnapshotStateId,
   type StoredState,
 } from '../../slot/checkpoint/stored-states.js';
-import { InlineReads } from '../../slot/state/pool/inline-reads.js';
 import type { OpenedBinlog } from '../../storage/binlog/recovery.js';
 import type { NodeSettings } from '../config/settings.js';
 import type { DegradedReplicas } from '../replicas/degraded-replicas.js';
@@ -32,16 +31,10 @@ export async function openStorage(
   degraded: () => DegradedReplicas,
 ): Promise<OpenedStorage> {
   let isOpen = false;
-  const opened = await openNodeEngine(
-    runtime,
-    settings.valueLog,
-    () => (isOpen ? featureLevel() : 0),
-    {
-      onUnreadableRow: (row, error) => degraded().onUnreadableRow(row, error),
-      onRepaired: () => degraded().onRepaired(),
-    },
-    new InlineReads(settings.slot),
-  );
+  const opened = await openNodeEngine(runtime, settings.valueLog, () => (isOpen ? featureLevel() : 0), {
+    onUnreadableRow: (row, error) => degraded().onUnreadableRow(row, error),
+    onRepaired: () => degraded().onRepaired(),
+  });
   const { engine, states } = opened;
   const checkpointer = new Checkpointer(
     runtime.env,

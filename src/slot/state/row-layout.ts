@@ -1,6 +1,6 @@
 /** Tells the value log which rows it may store, and which of their bytes a key scan needs (docs/internals/key-layout.md). */
 import type { RowLayout } from '../../storage/values/options.js';
-import { isStringHead, recordHeadBytes } from './record-codec.js';
+import { headRulesOutPages, isStringHead, recordHeadBytes } from './record-codec.js';
 
 /** The first byte of the area, which follows the state id. Records come first, then pages, then all other rows. */
 const AREA_AT = 4;
@@ -11,5 +11,6 @@ export const ROW_LAYOUT: RowLayout = {
   // values start with 0 or 1. State id 0 holds the node's bookkeeping.
   isSeparable: (key) => key[AREA_AT]! < OTHERS_FROM && (key[0]! | key[1]! | key[2]! | key[3]!) !== 0,
   headBytes: (key, value) => (key[AREA_AT]! < PAGES_FROM ? recordHeadBytes(value) : 0),
-  isHeadEnough: isStringHead,
+  isHeadEnoughToOverwrite: isStringHead,
+  isHeadEnoughToScan: headRulesOutPages,
 };

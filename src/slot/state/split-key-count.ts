@@ -53,7 +53,7 @@ export class SplitKeyCounter {
   open(engine: ViewableEngine, stateId: number, undo: UndoSpace): void {
     const records = { from: recordRangeStart(stateId, 0), to: recordRangeEnd(stateId) };
     // Reading every value from the value log would take a random read per key.
-    this.rows = engine.openView({ ...records, isHeadEnough: headRulesOutPages }, undo);
+    this.rows = engine.openView({ ...records, headsOnly: 'ifEnough' }, undo);
   }
 
   cancel(): void {

@@ -37,7 +37,9 @@ export const ROWS_VERSION = 2;
  */
 const RANGE_MAPPED_ROWS_VERSION = 3;
 /** The same as version 3, except that rows may point into the value log (`storage/values/tree-rows.ts`). */
-const VALUE_LOG_ROWS_VERSION = 4;
+const LEGACY_LOG_ROWS_VERSION = 4;
+/** The same as version 4, except that the value log may have blocks and pointers of feature level 8. */
+const VALUE_LOG_ROWS_VERSION = 5;
 /**
  * The key of the format version. It is in the key range reserved for the node, which this layer does not
  * otherwise use.
@@ -59,6 +61,13 @@ export const VALUE_LOG_VERSION_ROW: EngineWrite = {
 
 export function isVersionRow({ key }: EngineWrite): boolean {
   return key.length === VERSION_KEY.length && key.equals(VERSION_KEY);
+}
+
+/** Returns the row with the engine's format version, if that version has a value log. */
+export async function readLogVersionRow(engine: Engine): Promise<EngineWrite | undefined> {
+  const version = (await engine.get(VERSION_KEY))?.readUInt32BE();
+  if (version === LEGACY_LOG_ROWS_VERSION) return { kind: 'put', key: VERSION_KEY, value: u32(version) };
+  return version === VALUE_LOG_ROWS_VERSION ? VALUE_LOG_VERSION_ROW : undefined;
 }
 
 /**

@@ -54,7 +54,7 @@ export interface Engine {
 }
 
 export interface ReadOptions {
-  /** Allows the engine to return only the head of a large value, if `RowLayout.isHeadEnough` says so. */
+  /** Allows the engine to return only the head of a large value, if `RowLayout.isHeadEnoughToOverwrite` says so. */
   readonly forOverwrite?: boolean;
   /** Allows `getNow` to open a file, and to read a value of any size. */
   readonly mayBeSlow?: boolean;
@@ -130,10 +130,11 @@ export interface EngineRange {
   readonly to: Buffer;
   /** Allows the engine to omit the values, so that code that deletes rows does not fail on corrupt values. */
   readonly keysOnly?: true;
-  /** Allows the engine to return only the head of a large value (`RowLayout` in `storage/values/options.ts`). */
-  readonly headsOnly?: true;
-  /** Like `headsOnly`, but decided for each value. If this returns false for a head, the whole value is read. */
-  readonly isHeadEnough?: (head: Buffer) => boolean;
+  /**
+   * Allows the engine to return only the head of a large value (`RowLayout` in `storage/values/options.ts`). With
+   * `ifEnough`, the layout decides that for each value.
+   */
+  readonly headsOnly?: true | 'ifEnough';
   /** Iterates in descending key order. */
   readonly isBackwards?: boolean | undefined;
 }
@@ -148,5 +149,5 @@ export interface EngineIterator {
   close(): Promise<void>;
 }
 
-/** `valueBytes` is the length of the whole value. It is set if `isHeadEnough` has reduced `value` to its head. */
+/** `valueBytes` is the length of the whole value. It is set if `headsOnly: 'ifEnough'` has reduced `value` to its head. */
 export type EngineRow = readonly [key: Buffer, value: Buffer, valueBytes?: number];

@@ -49,7 +49,24 @@ import { parseLevelStats } from './level-stats.js';
 import { ReadBatcher } from './read-batcher.js';
 import { rangeAfter } from './rows.js';
 
+/** The options with which LevelDB is opened. */
+export interface DatabaseOptions extends TableOptions {
+  readonly keyEncoding: 'buffer';
+  readonly valueEncoding: 'buffer';
+  readonly cacheSize: number;
+  readonly writeBufferSize: number;
+  readonly blockSize: number;
+  readonly multithreading: boolean;
+}
+
+/** Another thread's handle on the same database. It is opened before the engine's, and closed after it. */
+export interface DatabaseOwner {
+  open(options: DatabaseOptions): Promise<void>;
+  close(): Promise<void>;
+}
+
 export interface LevelEngineOptions extends TableLimits {
+  readonly owner?: DatabaseOwner;
   /** Size of LevelDB's cache of uncompressed blocks. */
   readonly cacheBytes?: number;
   /** The size at which a memtable is flushed. Two memtables may exist at once. */
@@ -83,9 +100,9 @@ const BEYOND_ALL_KEYS = Buffer.alloc(17, 0xff);
 const CACHE_BYTES = 8 * 1024 * 1024;
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 /** Reading a row costs decompressing its whole block. Smaller blocks would need larger indexes in memory. */
-const BLOCK_BYTES = 4 * 1024;
+const BLOCK_BYTES = 2 * 1024;
 /** Point reads are random, and the buffer pool caches their results, so caching their blocks would be wasted. */
-const UNCACHED = { fillCache: false, keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
+export const UNCACHED = { fillCache: false, keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
 /** A memtable of at least this size is flushed when writes stop, because every read has to search it. */
 const IDLE_FLUSH_BYTES_MIN = 4 * 1024 * 1024;
 /** Disk space that a compaction or a reopen needs in addition to the flushed memtable. */
@@ -101,20 +118,15 @@ const SLICE_OPERATIONS = 50;
 /** Number of bytes added to a native batch between two yields. Each value is copied on the event loop. */
 const SLICE_BYTES = 1024 * 1024;
 
-type Database = ClassicLevel<Buffer, Buffer>;
+export type Database = ClassicLevel<Buffer, Buffer>;
 
 /** Opens the database in `path`, and creates the directory and the database if they do not exist. */
 export async function openLevelEngine(path: string, options: LevelEngineOptions = {}): Promise<Engine> {
   const isNew = await isMissing(join(path, 'CURRENT'));
   await mkdir(path, { recursive: true });
-  const database: Database = new ClassicLevel(path, {
-    keyEncoding: 'buffer',
-    valueEncoding: 'buffer',
-    cacheSize: options.cacheBytes ?? CACHE_BYTES,
-    writeBufferSize: memtableBytes(options),
-    ...tableOptionsFor(options.tableBytes ?? 0, options),
-    blockSize: BLOCK_BYTES,
-  });
+  const opening = databaseOptions(options, tableOptionsFor(options.tableBytes ?? 0, options));
+  await options.owner?.open(opening);
+  const database: Database = new ClassicLevel(path, opening);
   await database.open();
   if (isNew) await syncNewDatabase(database, path);
   const engine = new LevelEngine(database, options);
@@ -125,6 +137,18 @@ export async function openLevelEngine(path: string, options: LevelEngineOptions 
     throw error;
   }
   return engine;
+}
+
+function databaseOptions(options: LevelEngineOptions, tables: TableOptions): DatabaseOptions {
+  return {
+    keyEncoding: 'buffer',
+    valueEncoding: 'buffer',
+    cacheSize: options.cacheBytes ?? CACHE_BYTES,
+    writeBufferSize: memtableBytes(options),
+    blockSize: BLOCK_BYTES,
+    multithreading: options.owner !== undefined,
+    ...tables,
+  };
 }
 
 /** A compaction of level 0 rewrites four or more memtables at once, and must fit into the reserved disk space. */
@@ -383,7 +407,9 @@ class LevelEngine implements Engine {
     await this.closeDatabase();
     for (;;) {
       try {
-        await this.database.open(this.tableOptions);
+        const opening = databaseOptions(this.options, this.tableOptions);
+        await this.options.owner?.open(opening);
+        await this.database.open(opening);
         this.snapshots = new LevelSnapshots(this.database);
         return await this.afterOpen();
       } catch (error) {
@@ -401,6 +427,7 @@ class LevelEngine implements Engine {
   private async closeDatabase(): Promise<void> {
     await this.snapshots.closeAll();
     await this.database.close();
+    await this.options.owner?.close();
   }
 
   private async removeUnfinishedTables(): Promise<void> {

@@ -1,7 +1,13 @@
 /**
  * The format of a value log file (docs/internals/value-log.md): a sequence of blocks, each of which holds a
- * few rows. Values are compressed together, because small values compress poorly on their own. Keys are not
- * compressed, so that garbage collection can tell which values are live without decompressing them.
+ * few rows. The rows are compressed together, because small values compress poorly on their own.
+ *
+ *   block  u32 checksum | u32 block length | u8 0 | Snappy-compressed rows
+ *   row    varint key length | key | varint value length | value
+ *
+ * A row's *position* is its offset in the uncompressed rows, so a read decompresses nothing that follows its value.
+ *
+ * Feature level 7 wrote *legacy* blocks, in which the position is the row's index:
  *
  *   block  u32 checksum | u32 block length | varint count | count entries | Snappy-compressed values
  *   entry  varint key length | key | varint value length
@@ -10,12 +16,15 @@
  * written to or read from the wrong place therefore fails verification.
  */
 import { crc32c } from '@node-rs/crc32';
-import { ByteReader, ByteWriter } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { CorruptionError } from '../corruption.js';
+import type { Slabs } from '../engine/packed-batch.js';
 import { compressedBytesMax, compressSnappy, decompressSnappy } from '../snappy.js';
 
 const CHECKSUM_BYTES = 4;
 export const BLOCK_HEADER_BYTES = CHECKSUM_BYTES + 4;
+/** The most that the two lengths of a row take. */
+const ROW_OVERHEAD_BYTES = 10;
 
 /** The directory of the value log, relative to the node's data directory. */
 export const VALUES_DIRECTORY = 'engine/values';
@@ -37,46 +46,44 @@ export interface BlockLocation {
 export interface BlockRow {
   readonly key: Buffer;
   readonly value: Buffer;
+  readonly position: number;
 }
 
-/** Holds the uncompressed values of the block that is being encoded or decoded, unless it is unusually large. */
+/** Where a value is within its block. */
+export interface ValueExtent {
+  readonly position: number;
+  readonly valueBytes: number;
+}
+
+/** Holds the uncompressed rows of the block that is being read, unless it is unusually large. */
 const scratch = Buffer.allocUnsafeSlow(128 * 1024);
 
 function scratchFor(bytes: number): Buffer {
   return bytes <= scratch.length ? scratch : Buffer.allocUnsafeSlow(bytes);
 }
 
-/** Returns the space that `encodeBlock` may need. */
-export function blockBytesMax(rows: readonly BlockRow[]): number {
-  let bytes = 0;
-  for (const { key, value } of rows) bytes += 16 + key.length + value.length;
-  return BLOCK_HEADER_BYTES + compressedBytesMax(bytes);
-}
+/** Encodes one block after another. */
+export class BlockEncoder {
+  private readonly rows = new ByteWriter(8 * 1024);
 
-/** Encodes the rows into `out` at offset `start`, and returns the length of the block. */
-export function encodeBlock(
-  rows: readonly BlockRow[],
-  location: BlockLocation,
-  out: Buffer,
-  start: number,
-): number {
-  const entries = new ByteWriter().varint(rows.length);
-  let valueBytes = 0;
-  for (const { key, value } of rows) {
-    entries.bytes(key).varint(value.length);
-    valueBytes += value.length;
+  /** Adds a row to the open block, and returns its position. */
+  add(key: Buffer, value: Buffer): number {
+    const position = this.rows.length;
+    this.rows.bytes(key).bytes(value);
+    return position;
   }
-  const values = scratchFor(valueBytes);
-  let filled = 0;
-  for (const { value } of rows) {
-    values.set(value, filled);
-    filled += value.length;
+
+  /** Appends the open block to `out`, and returns its length. */
+  close(location: BlockLocation, out: Slabs): number {
+    const rows = this.rows.take();
+    const slab = out.reserve(BLOCK_HEADER_BYTES + 1 + compressedBytesMax(rows.length));
+    const start = out.used;
+    slab[start + BLOCK_HEADER_BYTES] = 0;
+    out.used = compressSnappy(rows, slab, start + BLOCK_HEADER_BYTES + 1);
+    slab.writeUInt32BE(out.used - start, start + CHECKSUM_BYTES);
+    slab.writeUInt32BE(crc32c(slab.subarray(start + CHECKSUM_BYTES, out.used), seedOf(location)), start);
+    return out.used - start;
   }
-  out.set(entries.finish(), start + BLOCK_HEADER_BYTES);
-  const end = compressSnappy(values.subarray(0, filled), out, start + BLOCK_HEADER_BYTES + entries.length);
-  out.writeUInt32BE(end - start, start + CHECKSUM_BYTES);
-  out.writeUInt32BE(crc32c(out.subarray(start + CHECKSUM_BYTES, end), seedOf(location)), start);
-  return end - start;
 }
 
 /** Returns the length that the block at `start` claims to have. It has not been verified. */
@@ -86,13 +93,6 @@ export function blockLengthAt(bytes: Buffer, start: number): number {
 
 /** A block whose checksum has been verified. */
 export class Block {
-  /** The start and end of each key in `bytes`. */
-  private readonly keyOffsets: number[] = [];
-  /** The offset of each value in the uncompressed data, followed by the offset of the end. */
-  private readonly valueOffsets = [0];
-  private readonly compressed: Buffer;
-  private decodedKeys: readonly Buffer[] | undefined;
-
   /** Throws `CorruptionError` if `bytes` is not the block that was written at this location. */
   constructor(
     private readonly bytes: Buffer,
@@ -102,44 +102,59 @@ export class Block {
       bytes.length > BLOCK_HEADER_BYTES &&
       crc32c(bytes.subarray(CHECKSUM_BYTES), seedOf(location)) === bytes.readUInt32BE(0);
     if (!isValid) throw corruptBlock(location, 'checksum mismatch');
-    const input = new ByteReader(bytes, BLOCK_HEADER_BYTES);
-    for (let count = input.varint(), offset = 0; count > 0; count--) {
-      const keyBytes = input.varint();
-      this.keyOffsets.push(input.position, input.position + keyBytes);
-      input.position += keyBytes;
-      offset += input.varint();
-      this.valueOffsets.push(offset);
+  }
+
+  rows(): BlockRow[] {
+    if (this.isLegacy) return this.legacyRows();
+    const input = new ByteReader(decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1));
+    const rows: BlockRow[] = [];
+    while (input.remaining > 0)
+      rows.push({ position: input.position, key: input.bytes(), value: input.bytes() });
+    return rows;
+  }
+
+  /** Returns a copy of the key's value. Throws `CorruptionError` if another row is at its position. */
+  value(key: Buffer, { position, valueBytes }: ValueExtent): Buffer {
+    const found = this.isLegacy ? this.legacyValue(key, position) : this.find(key, position, valueBytes);
+    if (found?.length !== valueBytes)
+      throw corruptBlock(
+        this.location,
+        'the value log is corrupt; the value stored here belongs to a different key than the one requested',
+      );
+    const value = Buffer.allocUnsafe(valueBytes);
+    value.set(found);
+    return value;
+  }
+
+  private find(key: Buffer, position: number, valueBytes: number): Buffer | undefined {
+    const end = position + ROW_OVERHEAD_BYTES + key.length + valueBytes;
+    const rows = decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, end, scratchFor);
+    try {
+      const input = new ByteReader(rows, position);
+      if (input.varint() !== key.length) return undefined;
+      for (let at = 0; at < key.length; at++) if (rows[input.position++] !== key[at]) return undefined;
+      return input.bytes();
+    } catch (error) {
+      if (error instanceof FormatError) return undefined;
+      throw error;
     }
-    this.compressed = input.raw(input.remaining);
   }
 
-  get keys(): readonly Buffer[] {
-    const { bytes, keyOffsets } = this;
-    this.decodedKeys ??= Array.from({ length: keyOffsets.length / 2 }, (_, index) =>
-      bytes.subarray(keyOffsets[2 * index], keyOffsets[2 * index + 1]),
-    );
-    return this.decodedKeys;
+  private get isLegacy(): boolean {
+    return this.bytes[BLOCK_HEADER_BYTES] !== 0;
   }
 
-  hasKeyAt(index: number, key: Buffer): boolean {
-    const from = this.keyOffsets[2 * index];
-    if (from === undefined || this.keyOffsets[2 * index + 1]! - from !== key.length) return false;
-    for (let at = 0; at < key.length; at++) if (this.bytes[from + at] !== key[at]) return false;
-    return true;
+  private legacyValue(key: Buffer, index: number): Buffer | undefined {
+    const row = this.legacyRows(scratchFor)[index];
+    return row?.key.equals(key) ? row.value : undefined;
   }
 
-  /** Returns copies of the values with the given indexes. Decompresses only as much as they require. */
-  values(indexes: readonly number[]): Buffer[] {
-    const { valueOffsets } = this;
-    let last = 0;
-    for (const index of indexes) last = Math.max(last, index);
-    if (last + 1 >= valueOffsets.length) throw corruptBlock(this.location, `no value with index ${last}`);
-    const all = decompressSnappy(this.compressed, valueOffsets[last + 1], scratchFor);
-    return indexes.map((index) => {
-      const value = Buffer.allocUnsafe(valueOffsets[index + 1]! - valueOffsets[index]!);
-      value.set(all.subarray(valueOffsets[index], valueOffsets[index + 1]));
-      return value;
-    });
+  private legacyRows(allocate?: (bytes: number) => Buffer): BlockRow[] {
+    const input = new ByteReader(this.bytes, BLOCK_HEADER_BYTES);
+    const entries: (readonly [key: Buffer, valueBytes: number])[] = [];
+    for (let count = input.varint(); count > 0; count--) entries.push([input.bytes(), input.varint()]);
+    const values = new ByteReader(decompressSnappy(this.bytes, input.position, Infinity, allocate));
+    return entries.map(([key, valueBytes], position) => ({ position, key, value: values.raw(valueBytes) }));
   }
 }
 

@@ -11,7 +11,7 @@
 import { catchCorruption } from '../corruption.js';
 import type { Engine, EngineWrite } from '../engine/engine.js';
 import { CORRUPT_VALUE, getManyTolerantly } from './background-reads.js';
-import type { Block } from './block.js';
+import type { BlockLocation, BlockRow } from './block.js';
 import { parsePointer, pointsInto, type ValueFile } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
 import type { ValueWriter } from './value-writer.js';
@@ -22,8 +22,8 @@ const LOOKUPS_MAX = 4;
 
 /** A row of the file. */
 interface Candidate {
-  readonly block: Block;
-  readonly index: number;
+  readonly location: BlockLocation;
+  readonly row: BlockRow;
 }
 
 export class FileCollector {
@@ -55,7 +55,7 @@ export class FileCollector {
     const { version } = writer;
     // A dead value never becomes live again, so most of the lookups need not block writers.
     const live = await this.filterLive(
-      blocks.flatMap((block) => block.keys.map((_, index) => ({ block, index }))),
+      blocks.flatMap((block) => block.rows().map((row) => ({ location: block.location, row }))),
     );
     const rewrite = async (): Promise<boolean> =>
       this.tryRewrite(toWrites(version === writer.version ? live : await this.filterLive(live)));
@@ -77,12 +77,12 @@ export class FileCollector {
       const group = candidates.slice(from, from + groupSize);
       const stored = await getManyTolerantly(
         this.tree,
-        group.map(({ block, index }) => block.keys[index]!),
+        group.map(({ row }) => row.key),
       );
       this.isBlocked ||= stored.includes(CORRUPT_VALUE);
       for (const [at, candidate] of group.entries()) {
-        const isInBlock = pointsInto(stored[at], candidate.block.location);
-        if (isInBlock && parsePointer(stored[at])!.index === candidate.index) live.push(candidate);
+        const isInBlock = pointsInto(stored[at], candidate.location);
+        if (isInBlock && parsePointer(stored[at])!.position === candidate.row.position) live.push(candidate);
       }
     }
     return live;
@@ -95,12 +95,5 @@ export class FileCollector {
 }
 
 function toWrites(live: readonly Candidate[]): readonly EngineWrite[] {
-  const indexesByBlock = new Map<Block, number[]>();
-  for (const { block, index } of live)
-    indexesByBlock.set(block, [...(indexesByBlock.get(block) ?? []), index]);
-  return [...indexesByBlock].flatMap(([block, indexes]) =>
-    block
-      .values(indexes)
-      .map((value, at): EngineWrite => ({ kind: 'put', key: block.keys[indexes[at]!]!, value })),
-  );
+  return live.map(({ row: { key, value } }) => ({ kind: 'put', key, value }));
 }

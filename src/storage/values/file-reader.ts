@@ -7,7 +7,8 @@
 import { Queue } from '../../util/queue.js';
 import { toReadError } from '../corruption.js';
 import type { Files, ReadFile } from '../files.js';
-import { valueFilePath } from './block.js';
+import { Block, valueFilePath } from './block.js';
+import type { ValuePointer } from './tree-rows.js';
 
 const CONCURRENT_READS_MAX = 8;
 const MERGED_BYTES_MAX = 512 * 1024;
@@ -69,8 +70,7 @@ export class ValueFileReader {
     else await new Promise<void>((resolve) => this.waiting.push(resolve));
     if (this.last?.range === range) this.last = undefined;
     try {
-      file.handle ??= await file.opening;
-      return await file.handle.read(range.from, range.to - range.from);
+      return await (file.handle ?? (await file.opening)).read(range.from, range.to - range.from);
     } catch (error) {
       throw toReadError(valueFilePath(number), error);
     } finally {
@@ -82,15 +82,18 @@ export class ValueFileReader {
   }
 
   /**
-   * Reads synchronously into a buffer that the next call overwrites. Returns undefined if the file is not open,
-   * or the range is too large, unless `mayBeSlow` is set.
+   * Reads a block synchronously into a buffer that the next call overwrites. Returns undefined if the block is too
+   * large or its file is not open yet, unless `mayBeSlow` is set.
    */
-  readNow(number: number, offset: number, length: number, mayBeSlow = false): Buffer | undefined {
-    const handle = this.open.get(number)?.handle;
-    if (handle === undefined || length > SCRATCH_BYTES)
-      return mayBeSlow ? this.files.readNow?.(valueFilePath(number), offset, length) : undefined;
+  readBlockNow(pointer: ValuePointer, mayBeSlow = false): Block | undefined {
+    const { file, offset, blockBytes } = pointer;
+    const { handle } = this.open.get(file) ?? this.openFile(file);
+    if (handle === undefined || blockBytes > SCRATCH_BYTES) {
+      const bytes = mayBeSlow ? this.files.readNow?.(valueFilePath(file), offset, blockBytes) : undefined;
+      return bytes && new Block(bytes, pointer);
+    }
     this.scratch ??= Buffer.allocUnsafeSlow(SCRATCH_BYTES);
-    return this.scratch.subarray(0, handle.readNow(offset, length, this.scratch));
+    return new Block(this.scratch.subarray(0, handle.readNow(offset, blockBytes, this.scratch)), pointer);
   }
 
   /** Closes a file, and resolves when no earlier call to `read` can still need it. */
@@ -109,7 +112,12 @@ export class ValueFileReader {
     const opening = this.files.openForReading(valueFilePath(number));
     const file: OpenFile = { opening, handle: undefined, reads: 0, onIdle: undefined };
     // The waiting reads receive the error. Later reads try to open the file again.
-    opening.catch(() => this.open.get(number) === file && this.open.delete(number));
+    opening.then(
+      (handle) => {
+        file.handle = handle;
+      },
+      () => this.open.get(number) === file && this.open.delete(number),
+    );
     this.open.set(number, file);
     return file;
   }

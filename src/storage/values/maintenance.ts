@@ -14,7 +14,7 @@ import { readStepTolerantly } from './background-reads.js';
 import { FileCollector } from './file-collector.js';
 import type { GarbageSurvey } from './garbage-survey.js';
 import type { ValueLogDeps } from './options.js';
-import { BEYOND_ALL_KEYS, isMarked, progressRow, type ValueFile } from './tree-rows.js';
+import { BEYOND_ALL_KEYS, isMarked, type ValueFile } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
 import type { ValueWriter } from './value-writer.js';
 
@@ -173,7 +173,7 @@ export class ValueLogMaintenance {
     if (batch.length > 0 && !(await this.writer.tryWrite(batch))) return false;
     this.hasUncompactedMigration ||= batch.length > 0;
     progress.migrateFrom = rows.length === 0 ? undefined : keyAfter(rows.at(-1)![0]);
-    if (mustSave || rows.length === 0) await this.writer.tryWrite([progressRow(progress)]);
+    if (mustSave || rows.length === 0) await this.writer.tryWrite(this.writer.progressRows());
     return true;
   }
 

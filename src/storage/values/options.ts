@@ -16,7 +16,7 @@ export interface ValueLogSettings {
 }
 
 export const VALUE_LOG_SETTINGS: ValueLogSettings = {
-  valueBytesMin: 512,
+  valueBytesMin: 96,
   blockBytes: 4000,
   fileBytes: 64 * 1024 * 1024,
   sampleBytes: 256 * 1024,
@@ -42,7 +42,9 @@ export interface RowLayout {
   /** Returns how many leading bytes of the value to keep in the tree, for scans with `headsOnly`. */
   headBytes(key: Buffer, value: Buffer): number;
   /** Returns true if a caller that is about to overwrite or delete the row needs no more than this head. */
-  isHeadEnough?(head: Buffer): boolean;
+  isHeadEnoughToOverwrite?(head: Buffer): boolean;
+  /** Returns true if a scan with `headsOnly: 'ifEnough'` needs no more than this head. */
+  isHeadEnoughToScan?(head: Buffer): boolean;
 }
 
 /** Learns which rows the corruption in the log affects. */
@@ -53,17 +55,21 @@ export interface CorruptionListener {
   onRepaired(): void;
 }
 
-export interface ValueLogDeps {
-  readonly listener?: CorruptionListener | undefined;
-  readonly env: Pick<Env, 'defer' | 'log'>;
-  readonly files: Files;
+/** What the value log needs from the node that uses it. */
+export interface ValueLogOwner {
   readonly settings: ValueLogSettings;
-  readonly layout: RowLayout;
-  /** Runs a read that blocks the event loop, unless recent ones had to wait for the disk. */
-  readonly readInline?: <Result>(read: () => Result) => Result | undefined;
+  readonly listener?: CorruptionListener | undefined;
   /**
-   * Returns true if the log may be created. Earlier releases cannot read it, so a node keeps all values in the
+   * Returns true if blocks may be written. Earlier releases cannot read them, so a node keeps all new values in the
    * tree while it may still be downgraded.
    */
   mayCreate(): boolean;
+}
+
+export interface ValueLogDeps extends ValueLogOwner {
+  readonly env: Pick<Env, 'defer' | 'log'>;
+  readonly files: Files;
+  readonly layout: RowLayout;
+  /** Runs a read that blocks the event loop, unless recent ones had to wait for the disk. */
+  readonly readInline?: <Result>(read: () => Result) => Result | undefined;
 }

@@ -5,7 +5,8 @@
  * A *pointer* takes the place of a value that is in the log. It ends with the value's *head*, the first few
  * bytes, which are all that a key scan needs. A value that starts like a pointer is escaped.
  *
- *   pointer  u8 0xff | u8 1 | u32 file | u32 block offset | u32 block length | u8 index | u32 value length | head
+ *   pointer  u8 0xff | u8 2 | varints: file, block offset, block length, position, value length | head
+ *   legacy   u8 0xff | u8 1 | u32 file | u32 block offset | u32 block length | u8 position | u32 value length | head
  *   escaped  u8 0xff | u8 0 | value
  *
  * The bookkeeping rows are in the key range that is reserved for the node:
@@ -16,40 +17,39 @@
  */
 import { ByteReader, ByteWriter, u32 } from '../../util/bytes.js';
 import type { EngineRange, EngineWrite } from '../engine/engine.js';
-import type { BlockLocation } from './block.js';
+import type { BlockLocation, ValueExtent } from './block.js';
 
 const MARKER = 0xff;
-const POINTER = 1;
-const ESCAPE = Buffer.from([MARKER, 0]);
-export const POINTER_BYTES = 19;
-export const BLOCK_ROWS_MAX = 256;
+const [ESCAPED, LEGACY_POINTER, POINTER] = [0, 1, 2];
+const ESCAPE = Buffer.from([MARKER, ESCAPED]);
+const LEGACY_POINTER_BYTES = 19;
+const POINTER_VARINTS = 5;
 
-export interface ValuePointer extends BlockLocation {
+export interface ValuePointer extends BlockLocation, ValueExtent {
   readonly blockBytes: number;
-  /** The value's index within its block. */
-  readonly index: number;
-  readonly valueBytes: number;
 }
 
-export function writePointer(pointer: ValuePointer, out: Buffer, at: number): void {
-  out[at] = MARKER;
-  out[at + 1] = POINTER;
-  out.writeUInt32BE(pointer.file, at + 2);
-  out.writeUInt32BE(pointer.offset, at + 6);
-  out.writeUInt32BE(pointer.blockBytes, at + 10);
-  out[at + 14] = pointer.index;
-  out.writeUInt32BE(pointer.valueBytes, at + 15);
+const encoded = new ByteWriter();
+
+/** Encodes the pointer to a value. The result is valid until the next call. */
+export function encodePointer(pointer: ValuePointer, value: Buffer, headBytes: number): Buffer {
+  encoded.u8(MARKER).u8(POINTER).varint(pointer.file).varint(pointer.offset).varint(pointer.blockBytes);
+  encoded.varint(pointer.position).varint(pointer.valueBytes);
+  for (let at = 0; at < Math.min(headBytes, value.length); at++) encoded.u8(value[at]!);
+  return encoded.take();
 }
 
 /** Decodes a stored value if it is a pointer. */
 export function parsePointer(stored: Buffer | undefined): ValuePointer | undefined {
-  if (stored === undefined || stored[0] !== MARKER || stored[1] !== POINTER) return undefined;
+  if (stored === undefined || stored[0] !== MARKER || stored[1] === ESCAPED) return undefined;
+  const input = new ByteReader(stored, ESCAPE.length);
+  const isLegacy = stored[1] === LEGACY_POINTER;
   return {
-    file: stored.readUInt32BE(2),
-    offset: stored.readUInt32BE(6),
-    blockBytes: stored.readUInt32BE(10),
-    index: stored[14]!,
-    valueBytes: stored.readUInt32BE(15),
+    file: isLegacy ? input.u32() : input.varint(),
+    offset: isLegacy ? input.u32() : input.varint(),
+    blockBytes: isLegacy ? input.u32() : input.varint(),
+    position: isLegacy ? input.u8() : input.varint(),
+    valueBytes: isLegacy ? input.u32() : input.varint(),
   };
 }
 
@@ -71,7 +71,11 @@ export function escapeValue(value: Buffer): Buffer {
 /** Returns the part of a value that is in the tree: the head for a pointer, and otherwise the whole value. */
 export function inlinePart(stored: Buffer): Buffer {
   if (!isMarked(stored)) return stored;
-  return stored.subarray(stored[1] === POINTER ? POINTER_BYTES : ESCAPE.length);
+  if (stored[1] === LEGACY_POINTER) return stored.subarray(LEGACY_POINTER_BYTES);
+  let at = ESCAPE.length;
+  if (stored[1] === POINTER)
+    for (let left = POINTER_VARINTS; left > 0 && at < stored.length; at++) if (stored[at]! < 128) left--;
+  return stored.subarray(at);
 }
 
 /** The bounds of all keys, and the first key after the range that is reserved for the node. */

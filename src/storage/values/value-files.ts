@@ -43,7 +43,7 @@ export class ValueFiles {
   /** The number of files that have been deleted. */
   removals = 0;
   private appender: AppendFile | undefined;
-  private readonly reader: ValueFileReader;
+  readonly reader: ValueFileReader;
   /** The files in which a read has failed. They receive no more blocks (`storage/values/evacuation.ts`). */
   readonly corrupt = new Set<ValueFile>();
   private suspectsWritten: Promise<void> = Promise.resolve();
@@ -133,12 +133,6 @@ export class ValueFiles {
     } catch (error) {
       throw await this.markSuspect(location.file, error);
     }
-  }
-
-  /** Reads a block synchronously, if its file is open. The result is valid only until the next call. */
-  readBlockNow(location: BlockLocation, blockBytes: number, mayBeSlow = false): Block | undefined {
-    const bytes = this.reader.readNow(location.file, location.offset, blockBytes, mayBeSlow);
-    return bytes && new Block(bytes, location);
   }
 
   /** Reads the blocks in about `bytes` of a file, and returns them with the offset of the next block. */

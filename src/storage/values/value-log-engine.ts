@@ -6,6 +6,7 @@
  */
 
 import { catchCorruption } from '../corruption.js';
+import { readLogVersionRow, VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
 import {
   EMPTY_ENGINE_STATS,
   type Engine,
@@ -21,6 +22,7 @@ import {
 import { readAllRows } from '../engine/rows.js';
 import { Evacuation } from './evacuation.js';
 import { GarbageSurvey } from './garbage-survey.js';
+import { InlineReader } from './inline-reader.js';
 import { ValueLogMaintenance } from './maintenance.js';
 import type { ValueLogDeps } from './options.js';
 import {
@@ -43,31 +45,37 @@ const VERIFIED_AT_START_BYTES = 128 * 1024 * 1024;
 
 /** Recovers the value log of `tree`. A missing or corrupt file affects only the rows that point into it. */
 export async function openValueLogEngine(tree: Engine, deps: ValueLogDeps): Promise<Engine> {
-  const stored = await tree.get(PROGRESS_KEY);
-  const progress = stored === undefined ? await initialProgress(tree) : parseProgress(stored);
+  const versionRow = await readLogVersionRow(tree);
+  const progress = await readProgress(tree, versionRow === VALUE_LOG_VERSION_ROW);
   const listed = (await readAllRows(tree, FILE_ROWS)).map(([key, value]) => parseFileRow(key, value));
   const files = new ValueFiles(deps.files, deps.env.log);
   try {
     await files.recover(listed);
-    if (files.totalBytes > VERIFIED_AT_START_BYTES)
-      return new ValueLogEngine(deps, tree, files, progress, listed);
-    for (const file of listed) await files.verify(file).catch(catchCorruption);
-    return new ValueLogEngine(deps, tree, files, progress, []);
+    const isLarge = files.totalBytes > VERIFIED_AT_START_BYTES;
+    if (!isLarge) for (const file of listed) await files.verify(file).catch(catchCorruption);
+    const writer = new ValueWriter(deps, tree, files, progress, versionRow);
+    return new ValueLogEngine(deps, tree, files, writer, isLarge ? listed : []);
   } catch (error) {
     await files.close();
     throw error;
   }
 }
 
-/** An engine without data has nothing to migrate. Otherwise the migration would scan the first data written. */
-async function initialProgress(tree: Engine): Promise<Progress> {
+/**
+ * The migration starts over in an older format, which kept more values in the tree. An engine without data has nothing
+ * to migrate. Otherwise the migration would scan the first data written.
+ */
+async function readProgress(tree: Engine, isCurrentFormat: boolean): Promise<Progress> {
+  const stored = await tree.get(PROGRESS_KEY);
+  const progress = stored && parseProgress(stored);
+  if (progress !== undefined && isCurrentFormat) return progress;
   const rows = await readOneStep(tree, { from: FIRST_DATA_KEY, to: BEYOND_ALL_KEYS, keysOnly: true }, 1);
-  return { nextFile: 1, migrateFrom: rows.length === 0 ? undefined : FIRST_KEY };
+  return { nextFile: progress?.nextFile ?? 1, migrateFrom: rows.length === 0 ? undefined : FIRST_KEY };
 }
 
 class ValueLogEngine implements Engine {
   private readonly reader: ValueReader;
-  private readonly writer: ValueWriter;
+  private readonly inline: InlineReader;
   private readonly evacuation: Evacuation;
   private readonly survey: GarbageSurvey;
   private readonly maintenance: ValueLogMaintenance;
@@ -76,11 +84,11 @@ class ValueLogEngine implements Engine {
     deps: ValueLogDeps,
     private readonly tree: Engine,
     private readonly files: ValueFiles,
-    progress: Progress,
+    private readonly writer: ValueWriter,
     unverified: readonly ValueFile[],
   ) {
     this.reader = new ValueReader(deps, tree, files);
-    this.writer = new ValueWriter(deps, tree, files, progress);
+    this.inline = new InlineReader(deps.layout, tree, files.reader);
     this.evacuation = new Evacuation(deps, tree, files, this.reader, this.writer);
     this.survey = new GarbageSurvey(deps.settings, tree, files, this.writer);
     this.maintenance = new ValueLogMaintenance(deps, tree, files, this.writer, this.survey, unverified);
@@ -91,7 +99,7 @@ class ValueLogEngine implements Engine {
   }
 
   getNow(key: Buffer, options?: ReadOptions): InlineRead {
-    return this.reader.getNow(key, options);
+    return this.inline.getNow(key, options);
   }
 
   getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {

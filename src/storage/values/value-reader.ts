@@ -1,21 +1,14 @@
 /**
- * The read path of the value log: reads rows from the tree, and replaces each pointer with its value.
+ * The asynchronous read path of the value log: reads rows from the tree, and replaces each pointer with its value.
  *
  * Garbage collection may delete a file between the two steps. The tree then has a newer pointer, so the read
  * starts over.
  */
 import { CorruptionError, catchCorruption } from '../corruption.js';
-import type { EngineRow } from '../engine/engine.js';
-import {
-  type Engine,
-  type EngineIterator,
-  type EngineRange,
-  type InlineRead,
-  NOT_READY,
-  type ReadOptions,
-} from '../engine/engine.js';
-import { getNow, rangeAfter } from '../engine/rows.js';
-import { type Block, corruptBlock, valueFilePath } from './block.js';
+import type { Engine, EngineIterator, EngineRange, EngineRow, ReadOptions } from '../engine/engine.js';
+import { rangeAfter } from '../engine/rows.js';
+import { type Block, valueFilePath } from './block.js';
+import { isHeadEnough } from './inline-reader.js';
 import type { ValueLogDeps } from './options.js';
 import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
@@ -30,13 +23,8 @@ const FILE_BYTES_LIMIT = 2 ** 32;
 type Row = EngineRow;
 type Values = (Buffer | undefined)[];
 
-/** The values that one request needs from one block. */
-interface BlockRead {
-  readonly pointer: ValuePointer;
-  /** The positions of the values in the request, and their indexes in the block. */
-  readonly positions: number[];
-  readonly indexes: number[];
-}
+/** The values that one request needs from one block, and where the request expects each. */
+type BlockRead = { readonly pointer: ValuePointer; readonly at: number }[];
 
 export class ValueReader {
   constructor(
@@ -53,16 +41,6 @@ export class ValueReader {
       const values = await this.resolve(keys, stored, removals, options);
       if (values !== undefined) return values;
     }
-  }
-
-  getNow(key: Buffer, options?: ReadOptions): InlineRead {
-    const stored = getNow(this.tree, key);
-    if (stored === undefined || stored === NOT_READY) return stored;
-    if (!isMarked(stored) || !this.deps.layout.isSeparable(key)) return stored;
-    const pointer = parsePointer(stored);
-    if (pointer === undefined || this.isHeadEnough(stored, options)) return inlinePart(stored);
-    const block = this.files.readBlockNow(pointer, pointer.blockBytes, options?.mayBeSlow);
-    return block?.hasKeyAt(pointer.index, key) ? block.values([pointer.index])[0]! : NOT_READY;
   }
 
   iterate(range: EngineRange): EngineIterator {
@@ -83,14 +61,14 @@ export class ValueReader {
 
   private async readStep(range: EngineRange, count: number): Promise<readonly Row[]> {
     const { layout } = this.deps;
-    const mayReadBlocks = !range.headsOnly && this.files.byNumber.size > 0;
+    const mayReadBlocks = range.headsOnly !== true && this.files.byNumber.size > 0;
     for (;;) {
       const { removals } = this.files;
       const all = await readOneStep(this.tree, range, mayReadBlocks ? Math.min(count, STEP_ROWS_MAX) : count);
       if (!all.some(([, value]) => isMarked(value))) return all;
-      if (range.headsOnly)
+      if (range.headsOnly === true)
         return all.map(([key, value]) => [key, layout.isSeparable(key) ? inlinePart(value) : value]);
-      const needed = range.isHeadEnough ? all.map((row) => this.withoutUnneededPointer(row, range)) : all;
+      const needed = range.headsOnly ? all.map((row) => this.withoutUnneededPointer(row)) : all;
       const rows = needed.slice(0, this.rowsPerStep(needed));
       const keys = rows.map(([key]) => key);
       const stored = rows.map(([, value]) => value);
@@ -101,12 +79,14 @@ export class ValueReader {
   }
 
   /** Replaces a pointer with the head of its value, if the scan needs no more. */
-  private withoutUnneededPointer(row: Row, { isHeadEnough }: EngineRange): Row {
+  private withoutUnneededPointer(row: Row): Row {
     const [key, value] = row;
     const pointer = this.deps.layout.isSeparable(key) ? parsePointer(value) : undefined;
     if (pointer === undefined) return row;
     const head = inlinePart(value);
-    return !isMarked(head) && isHeadEnough!(head) ? [key, head, pointer.valueBytes] : row;
+    return !isMarked(head) && this.deps.layout.isHeadEnoughToScan?.(head)
+      ? [key, head, pointer.valueBytes]
+      : row;
   }
 
   private rowsPerStep(rows: readonly Row[]): number {
@@ -132,11 +112,12 @@ export class ValueReader {
   ): Promise<Values | undefined> {
     const values = stored.slice();
     const reads = new Map<number, BlockRead>();
-    for (const [position, value] of stored.entries()) {
-      if (value === undefined || !isMarked(value) || !this.deps.layout.isSeparable(keys[position]!)) continue;
+    const { layout } = this.deps;
+    for (const [at, value] of stored.entries()) {
+      if (value === undefined || !isMarked(value) || !layout.isSeparable(keys[at]!)) continue;
       const pointer = parsePointer(value);
-      if (pointer === undefined || this.isHeadEnough(value, options)) {
-        values[position] = inlinePart(value);
+      if (pointer === undefined || isHeadEnough(layout, value, options)) {
+        values[at] = inlinePart(value);
         continue;
       }
       if (!this.files.byNumber.has(pointer.file)) {
@@ -146,16 +127,14 @@ export class ValueReader {
         );
       }
       const id = pointer.file * FILE_BYTES_LIMIT + pointer.offset;
-      const read = reads.get(id) ?? { pointer, positions: [], indexes: [] };
-      read.positions.push(position);
-      read.indexes.push(pointer.index);
+      const read = reads.get(id) ?? [];
+      read.push({ pointer, at });
       reads.set(id, read);
     }
     // All reads are requested before anything is awaited, which keeps their files from being deleted.
     const pending: Promise<void>[] = [];
     for (const read of reads.values())
-      if (reads.size === 1 || !this.tryReadInline(read, keys, values))
-        pending.push(this.readValues(read, keys, values));
+      if (!this.tryReadInline(read, keys, values)) pending.push(this.readValues(read, keys, values));
     await Promise.all(pending);
     return values;
   }
@@ -163,9 +142,7 @@ export class ValueReader {
   /** Values that are adjacent by key are scattered over the log, and a trip through the thread pool costs more than a cached read. */
   private tryReadInline(read: BlockRead, keys: readonly Buffer[], values: Values): boolean {
     try {
-      const block = this.deps.readInline?.(() =>
-        this.files.readBlockNow(read.pointer, read.pointer.blockBytes),
-      );
+      const block = this.deps.readInline?.(() => this.files.reader.readBlockNow(read[0]!.pointer));
       if (block !== undefined) copyValues(block, read, keys, values);
       return block !== undefined;
     } catch {
@@ -174,39 +151,22 @@ export class ValueReader {
     }
   }
 
-  private isHeadEnough(pointer: Buffer, options: ReadOptions | undefined): boolean {
-    return options?.forOverwrite === true && this.deps.layout.isHeadEnough?.(inlinePart(pointer)) === true;
-  }
-
   private async readValues(read: BlockRead, keys: readonly Buffer[], values: Values): Promise<void> {
-    const { pointer, positions } = read;
+    const { pointer } = read[0]!;
     let block: Block;
     try {
       block = await this.files.readBlock(pointer, pointer.blockBytes);
     } catch (error) {
       const corruption = catchCorruption(error);
-      for (const position of positions) this.deps.listener?.onUnreadableRow(keys[position]!, corruption);
+      for (const { at } of read) this.deps.listener?.onUnreadableRow(keys[at]!, corruption);
       throw corruption;
     }
     copyValues(block, read, keys, values);
   }
 }
 
-function copyValues(
-  block: Block,
-  { pointer, positions, indexes }: BlockRead,
-  keys: readonly Buffer[],
-  values: Values,
-): void {
-  block.values(indexes).forEach((value, at) => {
-    const position = positions[at]!;
-    if (!block.hasKeyAt(indexes[at]!, keys[position]!))
-      throw corruptBlock(
-        pointer,
-        'the value log is corrupt; the value stored here belongs to a different key than the one requested',
-      );
-    values[position] = value;
-  });
+function copyValues(block: Block, read: BlockRead, keys: readonly Buffer[], values: Values): void {
+  for (const { pointer, at } of read) values[at] = block.value(keys[at]!, pointer);
 }
 
 export async function readOneStep(tree: Engine, range: EngineRange, count: number): Promise<readonly Row[]> {

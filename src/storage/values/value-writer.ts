@@ -8,7 +8,7 @@
  */
 import { yieldToEventLoop } from '../../runtime/env.js';
 import { isDiskFull } from '../disk-full.js';
-import { VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
+import { isVersionRow, VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
 import type { Engine, EngineBatch, EngineWrite, WriteOptions } from '../engine/engine.js';
 import type { ValueLogDeps } from './options.js';
 import { type LogTail, SeparatedBatch } from './separated-batch.js';
@@ -44,11 +44,13 @@ export class ValueWriter {
     private readonly tree: Engine,
     private readonly files: ValueFiles,
     readonly progress: Progress,
+    /** The row with the format version, once that version has a value log. */
+    private versionRow: EngineWrite | undefined,
   ) {}
 
   /** True if large values are written to the log. */
   get isSeparating(): boolean {
-    return this.hasLog || this.deps.mayCreate();
+    return this.versionRow === VALUE_LOG_VERSION_ROW || this.deps.mayCreate();
   }
 
   /** True if a log file has ever been written. */
@@ -76,7 +78,7 @@ export class ValueWriter {
    * called within `exclusive`.
    */
   async tryWrite(batch: readonly EngineWrite[]): Promise<boolean> {
-    const rows = await this.appendValues(batch);
+    const rows = await (this.isSeparating ? this.appendValues(batch) : this.keepValuesInTree(batch));
     if (rows === undefined) return false;
     try {
       await this.writeTree(rows, { whenFull: 'reject' });
@@ -85,6 +87,13 @@ export class ValueWriter {
       if (isDiskFull(error)) return false;
       throw error;
     }
+  }
+
+  /** Returns the rows that save `progress`. The format version says which size of values the migration has covered. */
+  progressRows(): readonly EngineWrite[] {
+    if (!this.isSeparating) return [progressRow(this.progress)];
+    this.versionRow = VALUE_LOG_VERSION_ROW;
+    return [VALUE_LOG_VERSION_ROW, progressRow(this.progress)];
   }
 
   /** Deletes a file to which no row points. Returns false if the disk is full. */
@@ -107,7 +116,7 @@ export class ValueWriter {
 
   private async writeTree(rows: SeparatedBatch, options: Omit<WriteOptions, 'sync'>): Promise<void> {
     try {
-      await this.tree.write(rows, { ...options, sync: true });
+      await this.tree.write(rows.finishTree(), { ...options, sync: true });
       this.isInDoubt = false;
     } catch (error) {
       this.isInDoubt = true;
@@ -139,7 +148,7 @@ export class ValueWriter {
     this.written.logBytes += this.appendedBytes;
     progress.nextFile = Math.max(progress.nextFile, file.number + 1);
     // The file row goes last, because `ReopeningEngine` recognizes a batch by its last row.
-    for (const row of [VALUE_LOG_VERSION_ROW, progressRow(progress), fileRow(file)]) rows.addToTree(row);
+    for (const row of [...this.progressRows(), fileRow(file)]) rows.addToTree(row);
     return rows;
   }
 
@@ -158,10 +167,11 @@ export class ValueWriter {
 
   private async separate(batch: EngineBatch, tail: LogTail | undefined): Promise<SeparatedBatch> {
     const { env, settings, layout } = this.deps;
-    const rows = new SeparatedBatch(settings, layout, tail, this.hasLog);
+    const rows = new SeparatedBatch(settings, layout, tail);
     let [sliceRows, sliceBytes] = [0, 0];
     for (const write of batch) {
-      rows.add(write);
+      // The range-mapped engine writes an older format version, which must not replace the value log's.
+      rows.add(isVersionRow(write) ? (this.versionRow ?? write) : write);
       if (write.kind === 'put') sliceBytes += write.value.length;
       if (++sliceRows < SLICE_ROWS && sliceBytes < SLICE_BYTES) continue;
       [sliceRows, sliceBytes] = [0, 0];

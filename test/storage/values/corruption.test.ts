@@ -1,8 +1,8 @@
 /** Tests that corruption in the value log is detected, never returns wrong data, and never causes a crash loop. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { openNodeEngine } from '../../../src/node/disk/open-engine.js';
-import type { NodeRuntime } from '../../../src/node/runtime.js';
+import { openEngineStack } from '../../../src/node/disk/engine-stack.js';
+import { realEnv } from '../../../testkit/real-env.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { keyHashesOf, recordKey } from '../../../src/slot/model/key-encoding.js';
 import { CorruptionError } from '../../../src/storage/corruption.js';
@@ -10,12 +10,11 @@ import { withChecksums } from '../../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineWrite } from '../../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../../src/storage/engine/memory-engine.js';
 import { readAllRows } from '../../../src/storage/engine/rows.js';
-import { valueFilePath } from '../../../src/storage/values/block.js';
+import { blockLengthAt, valueFilePath } from '../../../src/storage/values/block.js';
 import { fileRow, progressRow, SAMPLE_ROWS } from '../../../src/storage/values/tree-rows.js';
 import { SimFiles } from '../../sim/sim-files.js';
 import {
   deleteRows,
-  immediateEnv,
   keyOf,
   putRows,
   randomValue,
@@ -30,7 +29,7 @@ import {
 
 const [FIRST, SECOND] = [valueFilePath(1), valueFilePath(2)];
 const SUSPECT = 'engine/values/SUSPECT';
-/** Each batch fills one file with two blocks. The files have the same length, and their blocks have the same offsets. */
+/** Each batch fills one file with two blocks. The blocks of both files have the same offsets. */
 const BATCHES = [0, 4].map((first) => putRows(rowNumbers(4, first), seededRandom(first)));
 const MODEL = withBatch(new Map(), BATCHES.flat());
 
@@ -81,12 +80,13 @@ test('a flipped bit at any offset of a block is detected', async () => {
 });
 
 test('a truncated or zeroed end of a file is detected', async () => {
-  const fileBytes = (await withTwoFiles()).disk.logBytes / 2;
-  for (const path of [FIRST, SECOND])
-    for (const at of [0, 1, 7, 8, 9, fileBytes / 2, fileBytes / 2 + 4, fileBytes - 1]) {
+  for (const [path, bytes] of (await withTwoFiles()).disk.files.content) {
+    const secondBlock = blockLengthAt(bytes, 0);
+    for (const at of [0, 1, 7, 8, 9, secondBlock, secondBlock + 4, bytes.length - 1]) {
       await assertDetected((disk) => disk.files.corrupt(path, (all) => all.subarray(0, at)), `length ${at}`);
       await assertDetected((disk) => disk.files.corrupt(path, (all) => all.fill(0, at)), `zeros from ${at}`);
     }
+  }
 });
 
 test('swapped files and swapped blocks are detected', async () => {
@@ -95,9 +95,9 @@ test('swapped files and swapped blocks are detected', async () => {
     files.corrupt(FIRST, () => content.get(SECOND)!);
     files.corrupt(SECOND, () => content.get(FIRST)!);
   }, 'files');
-  const swapHalves = (all: Buffer): Buffer =>
-    Buffer.concat([all.subarray(all.length / 2), all.subarray(0, all.length / 2)]);
-  await assertDetected(({ files }) => files.corrupt(FIRST, swapHalves), 'blocks');
+  const swapBlocks = (all: Buffer): Buffer =>
+    Buffer.concat([all.subarray(blockLengthAt(all, 0)), all.subarray(0, blockLengthAt(all, 0))]);
+  await assertDetected(({ files }) => files.corrupt(FIRST, swapBlocks), 'blocks');
 });
 
 test('a valid file from another node never supplies the value of a different key', async () => {
@@ -142,11 +142,10 @@ test('a corrupt file is kept while a row points into its bad block, which may be
 
 test('a large log is scrubbed in the background, which reports the rows of a bad block', async () => {
   const [files, tree] = [new SimFiles(), new MemoryEngine()];
-  const runtime = { env: immediateEnv, files, openEngine: async () => tree } as unknown as NodeRuntime;
   const unreadable: Buffer[] = [];
   const listener = { onUnreadableRow: (key: Buffer) => void unreadable.push(key), onRepaired: () => {} };
-  const start = async (): Promise<Engine> =>
-    (await openNodeEngine(runtime, TINY_SETTINGS, () => 99, listener)).engine;
+  const start = (): Promise<Engine> =>
+    openEngineStack(tree, { env: realEnv, files, settings: TINY_SETTINGS, mayCreate: () => true, listener });
   const keyIn = (stateId: number): Buffer => recordKey(stateId, keyHashesOf(keyOf(0)), keyOf(0));
   const put = (stateId: number): EngineWrite[] => [
     { kind: 'put', key: keyIn(stateId), value: randomValue(seededRandom(stateId), 1000) },

@@ -18,6 +18,7 @@ import {
   reclaim,
   rowNumbers,
   SYNCED,
+  TEST_LAYOUT,
   TINY_SETTINGS,
   ValueLogDisk,
   withBatch,
@@ -164,7 +165,8 @@ test('a saturated log stays below twice its size across restarts, and rewrites l
 });
 
 test('a saturated log shrinks after a mass deletion, which adds nothing to its debt', async () => {
-  const { disk, engine } = await loaded({ ...SETTINGS, stepBytes: 500 });
+  // The size oscillates by a file or two, which must be small compared with the log.
+  const { disk, engine } = await loaded({ ...SETTINGS, stepBytes: 500, fileBytes: 8000 });
   const { logBytes } = disk;
   await churn(engine, ROWS, 20, 1);
   await engine.write(deleteRows(rowNumbers(0.75 * ROWS, 0.25 * ROWS)), SYNCED);
@@ -231,12 +233,16 @@ test('a scan reads inline while that is allowed, and still reports a corrupt blo
 });
 
 test('a scan reads only the values whose head is not enough', async () => {
-  const { disk, engine } = await loaded();
+  let isEnough = false;
+  const disk = new ValueLogDisk(SETTINGS, { ...TEST_LAYOUT, isHeadEnoughToScan: () => isEnough });
+  const engine = await disk.open();
+  await engine.write(putRows(rowNumbers(100), seededRandom(1)), SYNCED);
   const full = await readAllRows(engine, DATA_ROWS);
-  assert.deepEqual(await readAllRows(engine, { ...DATA_ROWS, isHeadEnough: () => false }), full);
+  assert.deepEqual(await readAllRows(engine, { ...DATA_ROWS, headsOnly: 'ifEnough' }), full);
+  isEnough = true;
   disk.files.fault = (label) => new Error(`unexpected ${label}`);
   const heads = full.map(([key, value]) => [key, value.subarray(0, disk.layout.headBytes(key, value))]);
-  assert.deepEqual(await readAllRows(engine, { ...DATA_ROWS, isHeadEnough: () => true }), heads);
+  assert.deepEqual(await readAllRows(engine, { ...DATA_ROWS, headsOnly: 'ifEnough' }), heads);
 });
 
 test('below the feature level, the engine stores nothing that an earlier release could not read', async () => {
@@ -254,7 +260,7 @@ test('below the feature level, the engine stores nothing that an earlier release
   );
 });
 
-test('the format version is 4 once a log exists, and a split does not lower it', async () => {
+test('the format version is 5 once a log exists, and a split does not lower it', async () => {
   const disk = new ValueLogDisk(TINY_SETTINGS, ROW_LAYOUT);
   const versionAfterSplit = async (stateId: number): Promise<number | undefined> => {
     const engine = await RangeMappedEngine.open(await disk.open());
@@ -265,9 +271,9 @@ test('the format version is 4 once a log exists, and a split does not lower it',
   const key = recordKey(1, { hash14: 1, hash32: 1 }, Buffer.from('key'));
   const engine = await disk.open();
   await engine.write([{ kind: 'put', key, value: Buffer.alloc(100, 1) }], SYNCED);
-  assert.equal((await engine.get(VERSION_KEY))?.readUInt32BE(), 4);
+  assert.equal((await engine.get(VERSION_KEY))?.readUInt32BE(), 5);
   disk.mayCreate = false;
-  assert.equal(await versionAfterSplit(3), 4);
+  assert.equal(await versionAfterSplit(3), 5);
 });
 
 test('the garbage estimate is near the truth when deletions follow the layout of the blocks', async () => {

@@ -77,7 +77,7 @@ export function loadScanRange(state: SlotState, scanRange: ScanRange, progress: 
 export async function readRecords<Entry extends { readonly position: ScanPosition }>(
   state: SlotState,
   reader: RowReader<CachedRecord, Entry>,
-  range: ScanRange & Pick<EngineRange, 'headsOnly' | 'isHeadEnough'>,
+  range: ScanRange & Pick<EngineRange, 'headsOnly'>,
   onBatch: (entries: Entry[], next: ScanPosition | undefined) => void,
 ): Promise<void> {
   const { stateId, order } = state;

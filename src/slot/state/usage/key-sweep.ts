@@ -45,6 +45,6 @@ export function sweepKeys(
       return { name, bytes: keySize(name, record), expireAtMs, position: order.positionOf(cached) };
     },
   };
-  const range = { from, count, isHeadEnough: headRulesOutPages };
+  const range = { from, count, headsOnly: 'ifEnough' } as const;
   return readRecords(state, reader, range, (keys, next) => onBatch({ keys, next }));
 }

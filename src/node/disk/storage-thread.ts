@@ -1,0 +1,53 @@
+/**
+ * The entry point of a node's storage thread (docs/internals/engine.md). It verifies and opens the engine's directory,
+ * and then serves the calls of the node's event loop.
+ */
+import { join } from 'node:path';
+import { parentPort, workerData } from 'node:worker_threads';
+import type { Env } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import { openEngineDirectory } from '../../storage/engine/engine-directory.js';
+import { exhaustMmapLimit } from '../../storage/engine/level-process.js';
+import { openReopeningEngine } from '../../storage/engine/reopening-engine.js';
+import { nodeFiles } from '../../storage/node-files.js';
+import { EngineServer, type Host } from '../../storage/thread/engine-server.js';
+import { openEngineStack } from './engine-stack.js';
+import { SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data.js';
+
+const { dataDir, options, valueLog, isSuspect } = workerData as StorageThreadData;
+
+async function openDatabase({ log }: Env, host: Host, suspect: boolean): Promise<Engine> {
+  const { engine, unchecked } = await openEngineDirectory(join(dataDir, 'engine'), {
+    ...options,
+    suspect,
+    owner: host.database,
+    onLargeTables: () =>
+      exhaustMmapLimit(join(dataDir, SCRATCH_DIRECTORY)).catch((error) =>
+        log.warn('failed to disable memory mapping of engine table files', { why: String(error) }),
+      ),
+    onRepaired: (rows) =>
+      log.info(
+        'rewrote storage engine rows that were written by an earlier release, to prevent stale reads',
+        {
+          rows,
+        },
+      ),
+  });
+  host.scrubTables(unchecked);
+  return engine;
+}
+
+new EngineServer(parentPort!, async (host) => {
+  const env = systemEnv(host.log);
+  const files = { ...nodeFiles(dataDir), remove: host.removeFile };
+  let opens = 0;
+  const tree = await openReopeningEngine({
+    env,
+    open: () => openDatabase(env, host, isSuspect && opens++ === 0),
+    freeBytes: files.freeBytes,
+    reopenFreeBytesMin: options.reopenFreeBytesMin,
+  });
+  const { listener, mayCreate } = host;
+  return openEngineStack(tree, { env, files, settings: valueLog, listener, mayCreate }, options);
+});

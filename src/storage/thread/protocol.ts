@@ -1,0 +1,65 @@
+/**
+ * The calls between a node's event loop (the *host*) and its *storage thread* (docs/internals/engine.md). Keys travel as
+ * Latin-1 strings, because copying a small Buffer would copy the whole pool that it is a part of.
+ */
+import type { Log } from '../../runtime/env.js';
+import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import type { EngineRange, EngineStats, ReadOptions, ReclaimScope, WriteOptions } from '../engine/engine.js';
+import type { DatabaseOptions } from '../engine/level-engine.js';
+import type { ErrorCopy } from './error-copies.js';
+
+/** The contents of a `PackedBatch`. */
+interface Packed {
+  readonly slabs: readonly Uint8Array[];
+}
+
+export type SentRange = Omit<EngineRange, 'from' | 'to'> & { readonly from: string; readonly to: string };
+
+export interface Step extends Packed {
+  /** The third element of each `EngineRow`. */
+  readonly valueBytes: readonly (number | undefined)[];
+  readonly isLast: boolean;
+}
+
+export interface ThreadCalls {
+  open(): Promise<EngineStats>;
+  /** Returns the values under empty keys. A missing value is a deletion. */
+  getMany(call: {
+    readonly keys: readonly string[];
+    readonly options: ReadOptions | undefined;
+  }): Promise<Packed>;
+  readStep(call: { readonly range: SentRange; readonly count: number }): Promise<Step>;
+  approximateSize(range: SentRange): Promise<number>;
+  write(call: Packed & { readonly options: WriteOptions; readonly mayCreate: boolean }): Promise<EngineStats>;
+  reclaimSpace(call: {
+    readonly scope: ReclaimScope;
+    readonly mayCreate: boolean;
+  }): Promise<{ readonly hasMore: boolean; readonly stats: EngineStats }>;
+  stats(): EngineStats;
+  stopWaiting(): void;
+  close(): Promise<void>;
+}
+
+export interface HostCalls {
+  openDatabase(options: DatabaseOptions): Promise<void>;
+  closeDatabase(): Promise<void>;
+  /** Passes on the table files that were not verified when the database was opened. */
+  scrubTables(names: readonly string[]): void;
+  removeFile(path: string): Promise<void>;
+  onUnreadableRow(call: { readonly key: string; readonly error: ErrorCopy }): void;
+  onRepaired(): void;
+  log(call: {
+    readonly level: keyof Log;
+    readonly message: string;
+    readonly fields: object | undefined;
+  }): void;
+}
+
+export function encodeRange({ from, to, keysOnly, headsOnly, isBackwards }: EngineRange): SentRange {
+  const range = { from: toLatin1(from), to: toLatin1(to), isBackwards };
+  return Object.assign(range, keysOnly && { keysOnly }, headsOnly && { headsOnly });
+}
+
+export function decodeRange(range: SentRange): EngineRange {
+  return { ...range, from: fromLatin1(range.from), to: fromLatin1(range.to) };
+}

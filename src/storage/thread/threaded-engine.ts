@@ -1,0 +1,209 @@
+/**
+ * An `Engine` that runs in a worker thread (docs/internals/engine.md). The event loop only packs and unpacks rows, and
+ * serves the reads that the operating system has cached.
+ *
+ * If the thread fails, the outcome of its last write is unknown, so the process must stop. Nothing is lost, because
+ * the binlog is compacted only after a write has resolved.
+ */
+import { basename } from 'node:path';
+import type { Worker } from 'node:worker_threads';
+import { type Env, yieldToEventLoop } from '../../runtime/env.js';
+import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import {
+  EMPTY_ENGINE_STATS,
+  type Engine,
+  type EngineBatch,
+  type EngineIterator,
+  type EngineRange,
+  type EngineRow,
+  type EngineStats,
+  type InlineRead,
+  type ReadOptions,
+  type ReclaimScope,
+  type WriteOptions,
+} from '../engine/engine.js';
+import { BatchPacker, PackedBatch } from '../engine/packed-batch.js';
+import { rangeAfter } from '../engine/rows.js';
+import { parseValueFileName } from '../values/block.js';
+import { ValueFileReader } from '../values/file-reader.js';
+import { InlineReader } from '../values/inline-reader.js';
+import type { ValueLogDeps } from '../values/options.js';
+import { Channel } from './channel.js';
+import { encodeRange, type HostCalls, type ThreadCalls } from './protocol.js';
+import { SharedDatabase } from './shared-database.js';
+
+/** The event loop runs after this many rows or bytes have been packed, which takes about a millisecond. */
+const SLICE_ROWS = 2048;
+const SLICE_BYTES = 1024 * 1024;
+
+export interface ThreadedEngineDeps extends Omit<ValueLogDeps, 'settings' | 'readInline'> {
+  /** The directory of the LevelDB database. */
+  readonly path: string;
+  scrubTables(names: readonly string[]): void;
+  fatal(error: Error): void;
+}
+
+/** `thread` must run an `EngineServer`. It is terminated when the engine is closed or fails to open. */
+export async function openThreadedEngine(thread: Worker, deps: ThreadedEngineDeps): Promise<Engine> {
+  const engine = new ThreadedEngine(thread, deps);
+  await engine.open();
+  return engine;
+}
+
+class ThreadedEngine implements Engine {
+  private readonly channel: Channel<ThreadCalls>;
+  private readonly database: SharedDatabase;
+  private readonly valueFiles: ValueFileReader;
+  private readonly inline: InlineReader;
+  /** Resolves when all earlier batches have been sent, so that writes keep their order. */
+  private sent: Promise<unknown> = Promise.resolve();
+  private lastStats = EMPTY_ENGINE_STATS;
+  private isRefreshingStats = false;
+  private isOpen = false;
+  private closed: Promise<void> | undefined;
+
+  constructor(
+    private readonly thread: Worker,
+    private readonly deps: ThreadedEngineDeps,
+  ) {
+    this.database = new SharedDatabase(deps.path);
+    this.valueFiles = new ValueFileReader(deps.files);
+    this.inline = new InlineReader(deps.layout, this.database, this.valueFiles);
+    this.channel = new Channel(thread, this.hostCalls());
+    thread.on('error', (cause) => this.onThreadFailed(`failed: ${cause.stack ?? cause}`));
+    thread.on('exit', (code) => this.onThreadFailed(`exited with code ${code}`));
+  }
+
+  async open(): Promise<void> {
+    try {
+      this.lastStats = await this.channel.call('open');
+      this.isOpen = true;
+    } catch (error) {
+      await this.release();
+      throw error;
+    }
+  }
+
+  async get(key: Buffer): Promise<Buffer | undefined> {
+    return (await this.getMany([key]))[0];
+  }
+
+  getNow(key: Buffer, options?: ReadOptions): InlineRead {
+    return this.inline.getNow(key, options);
+  }
+
+  async getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
+    const { slabs } = await this.channel.call('getMany', { keys: keys.map(toLatin1), options });
+    return Array.from(new PackedBatch(slabs), (row) => (row.kind === 'put' ? row.value : undefined));
+  }
+
+  async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
+    const packing = this.sent.then(() => pack(batch, this.deps.env));
+    const written = packing.then(({ slabs }) =>
+      this.channel.call('write', { slabs, options, mayCreate: this.deps.mayCreate() }),
+    );
+    this.sent = packing.catch(() => {});
+    this.lastStats = await written;
+  }
+
+  iterate(range: EngineRange): EngineIterator {
+    let unread: EngineRange | undefined = range;
+    return {
+      next: async (count) => {
+        if (unread === undefined) return [];
+        const step = await this.channel.call('readStep', { range: encodeRange(unread), count });
+        const rows: EngineRow[] = [];
+        for (const row of new PackedBatch(step.slabs)) {
+          const valueBytes = step.valueBytes[rows.length];
+          if (row.kind === 'put')
+            rows.push(valueBytes === undefined ? [row.key, row.value] : [row.key, row.value, valueBytes]);
+        }
+        unread = step.isLast || rows.length === 0 ? undefined : rangeAfter(range, rows.at(-1)![0]);
+        return rows;
+      },
+      close: async () => {
+        unread = undefined;
+      },
+    };
+  }
+
+  approximateSize(range: EngineRange): Promise<number> {
+    return this.closed ? Promise.resolve(0) : this.channel.call('approximateSize', encodeRange(range));
+  }
+
+  async reclaimSpace(scope: ReclaimScope): Promise<boolean> {
+    const { hasMore, stats } = await this.channel.call('reclaimSpace', {
+      scope,
+      mayCreate: this.deps.mayCreate(),
+    });
+    this.lastStats = stats;
+    return hasMore;
+  }
+
+  stats(): EngineStats {
+    // Writers are being slowed down, so the next write may be a long time away.
+    if (this.lastStats.compactionPressure > 0 && !this.isRefreshingStats) void this.refreshStats();
+    return this.lastStats;
+  }
+
+  stopWaiting(): void {
+    this.channel.call('stopWaiting').catch(() => {});
+  }
+
+  close(): Promise<void> {
+    this.closed ??= this.sent.then(() => this.channel.call('close')).finally(() => this.release());
+    return this.closed;
+  }
+
+  private async refreshStats(): Promise<void> {
+    this.isRefreshingStats = true;
+    this.lastStats = await this.channel.call('stats').catch(() => this.lastStats);
+    this.isRefreshingStats = false;
+  }
+
+  private hostCalls(): HostCalls {
+    const { env, files, listener, scrubTables } = this.deps;
+    return {
+      openDatabase: (options) => this.database.open(options),
+      closeDatabase: () => this.database.close(),
+      scrubTables,
+      removeFile: async (path) => {
+        const number = parseValueFileName(basename(path));
+        if (number !== undefined) await this.valueFiles.release(number);
+        await files.remove(path);
+      },
+      onUnreadableRow: ({ key, error }) =>
+        listener?.onUnreadableRow(fromLatin1(key), this.channel.errors.decode(error)),
+      onRepaired: () => listener?.onRepaired(),
+      log: ({ level, message, fields }) => env.log[level](message, fields),
+    };
+  }
+
+  private onThreadFailed(how: string): void {
+    const error = new Error(`the storage thread ${how}`);
+    if (this.isOpen) this.deps.fatal(error);
+    this.isOpen = false;
+    this.channel.close(error);
+  }
+
+  private async release(): Promise<void> {
+    this.isOpen = false;
+    this.channel.close(new Error('the storage engine is closed'));
+    await this.thread.terminate();
+    await this.database.close();
+    await this.valueFiles.close();
+  }
+}
+
+async function pack(batch: EngineBatch, env: Pick<Env, 'defer'>): Promise<PackedBatch> {
+  const packer = new BatchPacker();
+  let [rows, bytes] = [0, 0];
+  for (const write of batch) {
+    packer.addWrite(write);
+    if (write.kind === 'put') bytes += write.value.length;
+    if (++rows < SLICE_ROWS && bytes < SLICE_BYTES) continue;
+    [rows, bytes] = [0, 0];
+    await yieldToEventLoop(env);
+  }
+  return packer.finish();
+}
