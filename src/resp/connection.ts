@@ -91,6 +91,8 @@ export class Connection implements EvictableClient {
   private isProcessScheduled = false;
   private isSendScheduled = false;
   private isProcessing = false;
+  /** True if the latest requests had small, synchronous replies. Delaying a write would delay its log entry. */
+  private wasServedAtOnce = false;
   /** True if the last round of processing stopped before it had consumed all input. */
   private stalled = false;
   private paused = false;
@@ -241,7 +243,7 @@ export class Connection implements EvictableClient {
     this.bytesReceived += chunk.length;
     if (this.state !== 'open') return;
     this.parser.feed(chunk);
-    if (!this.isProcessScheduled && this.mayDispatch()) return this.processRequests();
+    if (!this.isProcessScheduled && this.mayDispatch()) return this.processReceived();
     // Keep reading while the client waits for a reply, or a disconnect would go unnoticed.
     const keepsReading = this.isProcessScheduled || this.blockingReply !== undefined;
     if (!keepsReading || this.parser.bufferedBytes > READ_AHEAD_BYTES) this.pauseReading();
@@ -277,6 +279,14 @@ export class Connection implements EvictableClient {
   }
 
   // --- Internals -------------------------------------------------------------------------------------------
+  private processReceived(): void {
+    const { batcher } = this.scheduler;
+    if (!batcher.isBatching || this.outgoing.length > 0 || !this.wasServedAtOnce)
+      return this.processRequests();
+    this.isProcessScheduled = true;
+    batcher.afterReads(this.processCallback);
+  }
+
   private schedule(hasPriority = false): void {
     if (this.isProcessScheduled || this.isProcessing || this.state === 'closed') return;
     this.isProcessScheduled = true;
@@ -454,7 +464,8 @@ export class Connection implements EvictableClient {
 
   /** Sends synchronous replies in a batch with those of other clients, unless they are large. */
   private flushBatched(): void {
-    if (!this.outgoing.isSmall || this.state !== 'open') return this.flush();
+    this.wasServedAtOnce = this.outgoing.isSmall && this.state === 'open';
+    if (!this.wasServedAtOnce) return this.flush();
     if (this.isSendScheduled) return;
     this.isSendScheduled = true;
     this.scheduler.batcher.send(this.batchEntry);

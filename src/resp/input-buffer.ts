@@ -11,6 +11,8 @@
  * - A returned blob is never modified. A returned line is valid only until the next call.
  * - Chunks are kept by reference, so the caller must not modify them.
  */
+import { Slicer } from '../util/bytes.js';
+
 const CR = 13;
 const LF = 10;
 const ZERO = 48;
@@ -29,6 +31,7 @@ const TRAILER_BYTES = 2;
 
 export class InputBuffer {
   private chunk: Buffer = EMPTY;
+  private slicer: Slicer | undefined;
   private position = 0;
   private readonly queuedChunks: Buffer[] = [];
   private queuedBytes = 0;
@@ -125,7 +128,8 @@ export class InputBuffer {
     if (this.blob === undefined && this.skip === 0 && end + TRAILER_BYTES <= this.chunk.length) {
       this.position = end + TRAILER_BYTES;
       this.blobEndedWithCrlf = this.chunk[end] === CR && this.chunk[end + 1] === LF;
-      return this.chunk.subarray(start, end);
+      if (this.slicer?.bytes !== this.chunk) this.slicer = new Slicer(this.chunk);
+      return this.slicer.slice(start, length);
     }
     return this.gatherBlob(length);
   }
@@ -133,6 +137,7 @@ export class InputBuffer {
   /** Discards all buffered input. Nothing may be read afterwards. */
   clear(): void {
     this.chunk = EMPTY;
+    this.slicer = undefined;
     this.position = 0;
     this.queuedChunks.length = 0;
     this.queuedBytes = 0;
@@ -154,6 +159,7 @@ export class InputBuffer {
       this.skip -= remaining;
       const next = this.queuedChunks.shift();
       this.chunk = next ?? EMPTY;
+      this.slicer = undefined;
       this.position = 0;
       if (next === undefined) return false;
       this.queuedBytes -= next.length;

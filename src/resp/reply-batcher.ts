@@ -1,10 +1,10 @@
 /**
- * Batches the writes of synchronous replies across connections when many clients are active.
+ * Serves many active clients in stages: an event loop iteration first reads all sockets, then runs all requests, and
+ * then writes all replies.
  *
- * Writing to an idle client wakes its process, which costs more than the write itself. If the replies of many
- * connections are sent after the last request of an event loop iteration, as in Redis, a process that waits
- * on several of them wakes only once. With few clients, each reply is sent immediately, so that the clients
- * can work in parallel with the node.
+ * Each stage finds its code in the CPU's caches, which the kernel's network code would evict between two requests. And
+ * a client process that waits on several connections wakes only once. With few clients, each request is served
+ * immediately, so that the clients can work in parallel with the node.
  */
 
 /**
@@ -31,18 +31,38 @@ export class ReplyBatcher {
   private clients = 0;
   private previousRoundClients = 0;
   private round = 1;
+  private readonly received: (() => void)[] = [];
+  private isScheduled = false;
 
   /** `defer` runs a callback after the requests that have already arrived. */
   constructor(private readonly defer: (run: () => void) => void) {}
 
-  send(client: BatchedClient): void {
-    this.count(client);
-    if (this.previousRoundClients < BATCHING_CLIENTS_MIN) return client.send();
-    this.waiting.push(client);
-    if (this.waiting.length === 1) this.defer(() => this.sendAll());
+  get isBatching(): boolean {
+    return this.previousRoundClients >= BATCHING_CLIENTS_MIN;
   }
 
-  private sendAll(): void {
+  /** Runs `process` once all sockets have been read. */
+  afterReads(process: () => void): void {
+    this.received.push(process);
+    this.schedule();
+  }
+
+  send(client: BatchedClient): void {
+    this.count(client);
+    if (!this.isBatching) return client.send();
+    this.waiting.push(client);
+    this.schedule();
+  }
+
+  private schedule(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    this.defer(() => this.runStages());
+  }
+
+  private runStages(): void {
+    for (const process of this.received.splice(0)) process();
+    this.isScheduled = false;
     const { waiting } = this;
     this.waiting = [];
     for (const client of waiting) client.send();

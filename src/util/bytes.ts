@@ -35,11 +35,33 @@ export function u32(value: number): Buffer {
   return out;
 }
 
+/** The class of the buffers that `subarray` returns. */
+const BufferView = (
+  Buffer as unknown as Record<symbol, new (...view: [ArrayBufferLike, number, number]) => Buffer>
+)[Symbol.species]!;
+
+/** Cuts many slices from one buffer. Each takes a third of the time of `subarray`, which has to ask for the memory. */
+export class Slicer {
+  private readonly memory: ArrayBufferLike;
+  private readonly start: number;
+
+  constructor(readonly bytes: Buffer) {
+    this.memory = bytes.buffer;
+    this.start = bytes.byteOffset;
+  }
+
+  /** The range must be within the buffer. */
+  slice(offset: number, length: number): Buffer {
+    return new BufferView(this.memory, this.start + offset, length);
+  }
+}
+
 /** Text up to this length is copied in a loop, which is faster than a call into Node.js' native code. */
 const SHORT_TEXT_BYTES = 32;
 
 export class ByteWriter {
   private buffer: Buffer;
+  private slicer: Slicer | undefined;
   private used = 0;
 
   constructor(capacityBytes = 256) {
@@ -82,8 +104,8 @@ export class ByteWriter {
     this.reserve(8);
     let remaining = value;
     while (remaining >= 128) {
-      this.buffer[this.used++] = (remaining % 128) | 128;
-      remaining = Math.floor(remaining / 128);
+      this.buffer[this.used++] = (remaining & 127) | 128;
+      remaining = remaining <= 0x7fffffff ? remaining >> 7 : Math.floor(remaining / 128);
     }
     this.buffer[this.used++] = remaining;
     return this;
@@ -129,7 +151,8 @@ export class ByteWriter {
 
   /** Returns the bytes written so far, and starts over. They are valid until the next write. */
   take(): Buffer {
-    const bytes = this.finish();
+    if (this.slicer?.bytes !== this.buffer) this.slicer = new Slicer(this.buffer);
+    const bytes = this.slicer.slice(0, this.used);
     this.used = 0;
     return bytes;
   }
@@ -148,6 +171,7 @@ export class ByteWriter {
  */
 export class ByteReader {
   private readonly buffer: Buffer;
+  private slicer: Slicer | undefined;
   position: number;
 
   constructor(bytes: Uint8Array, position = 0) {
@@ -217,7 +241,8 @@ export class ByteReader {
   raw(length: number): Buffer {
     this.ensureAvailable(length);
     this.position += length;
-    return this.buffer.subarray(this.position - length, this.position);
+    this.slicer ??= new Slicer(this.buffer);
+    return this.slicer.slice(this.position - length, length);
   }
 
   /** Throws unless the entire input has been read. */
@@ -249,7 +274,7 @@ export function copyIfSmallSlice(bytes: Buffer): Buffer {
 
 const SLAB_BYTES = 128 * 1024;
 let slab = new ArrayBuffer(0);
-let slabUsed = 0;
+let slabUsed = SLAB_BYTES;
 
 /**
  * Like `Buffer.allocUnsafe`, for a buffer that is discarded soon. It shares a larger slab than Node.js' 8 KiB
@@ -257,12 +282,12 @@ let slabUsed = 0;
  */
 export function allocateShortLived(bytes: number): Buffer {
   if (bytes > SLAB_BYTES / 8) return Buffer.allocUnsafeSlow(bytes);
-  if (slabUsed + bytes > slab.byteLength) {
+  if (slabUsed + bytes >= SLAB_BYTES) {
     slab = Buffer.allocUnsafeSlow(SLAB_BYTES).buffer as ArrayBuffer;
     slabUsed = 0;
   }
   slabUsed += bytes;
-  return Buffer.from(slab, slabUsed - bytes, bytes);
+  return new BufferView(slab, slabUsed - bytes, bytes);
 }
 
 const NO_BYTES = Buffer.alloc(0);

@@ -46,3 +46,25 @@ test('replies to three clients are always sent immediately', () => {
     endIteration();
   }
 });
+
+test('many clients are served in stages: all requests run before the first reply is sent', () => {
+  const deferred: (() => void)[] = [];
+  const events: string[] = [];
+  const batcher = new ReplyBatcher((run) => void deferred.push(run));
+  const clients = Array.from(
+    { length: 50 },
+    (): BatchedClient => ({ round: 0, send: () => void events.push('reply') }),
+  );
+  while (!batcher.isBatching) for (const client of clients) batcher.send(client);
+  for (const run of deferred.splice(0)) run();
+  events.length = 0;
+  for (const client of clients)
+    batcher.afterReads(() => {
+      events.push('request');
+      batcher.send(client);
+    });
+  assert.deepEqual([events.length, deferred.length], [0, 1]);
+  deferred.pop()!();
+  assert.deepEqual(events, [...clients.map(() => 'request'), ...clients.map(() => 'reply')]);
+  assert.equal(deferred.length, 0, 'the replies need no further iteration');
+});
