@@ -18,12 +18,16 @@ export function filesIn(directory: string, pattern: RegExp): string[] {
     .map((name) => join(directory, name));
 }
 
-/** Flips a bit in the last copy of `textOf(name)`. Earlier ones are garbage, such as that of a rebuilt replica. */
+/** Flips a bit in every copy of `textOf(name)`. Any of them may be the live one, since garbage collection moves values. */
 export function flipValue(directory: string, pattern: RegExp, name: string): void {
   const needle = textOf(name, 40).slice(20);
-  const path = filesIn(directory, pattern).findLast((path) => readFileSync(path).includes(needle));
-  assert.ok(path !== undefined, `no file has the value of ${name}`);
-  flipByte(path, readFileSync(path).lastIndexOf(needle));
+  let flips = 0;
+  for (const path of filesIn(directory, pattern)) {
+    const bytes = readFileSync(path);
+    for (let at = bytes.indexOf(needle); at >= 0; at = bytes.indexOf(needle, at + 1), flips++)
+      flipByte(path, at);
+  }
+  assert.ok(flips > 0, `no file has the value of ${name}`);
 }
 
 export function flipByte(path: string, offset: number): void {

@@ -14,7 +14,7 @@ const DATA = new Map<string, string>(
   ['{a}', '{b}'].flatMap((tag) =>
     Array.from(
       { length: 200 },
-      (_, at) => [`${tag}${at}`, textOf(`${tag}${at}`, at < 5 ? 5000 : 300)] as const,
+      (_, at) => [`${tag}${at}`, textOf(`${tag}${at}`, at < 5 ? 5000 : 80)] as const,
     ),
   ),
 );

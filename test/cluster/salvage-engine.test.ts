@@ -34,7 +34,7 @@ async function talus(...args: readonly string[]): Promise<void> {
 }
 
 async function save(keys: readonly string[]): Promise<void> {
-  await Promise.all(keys.map((key) => client.query('SET', key, textOf(key, 100))));
+  await Promise.all(keys.map((key) => client.query('SET', key, textOf(key, 80))));
   await client.query('SAVE');
 }
 
@@ -107,7 +107,7 @@ async function salvageAndStart(): Promise<Report> {
   const trusted = STRINGS.filter((key) => !result.suspect.includes(key));
   assert.deepEqual(
     await Promise.all(trusted.map((key) => client.query('GET', key))),
-    trusted.map((key) => `${textOf(key, 100)}!`),
+    trusted.map((key) => `${textOf(key, 80)}!`),
   );
   assert.equal(await client.query('DBSIZE'), ((await client.query('KEYS', '*')) as string[]).length);
   return result;

@@ -13,7 +13,7 @@ import { filesIn, flipByte, flipValue, textOf } from './bit-flips.js';
 const [VALUES, TABLES, SEGMENTS] = [/\.vlog$/, /^engine\/\d+\.ldb$/, /\.seg$/];
 const WAIT_MS = 60_000;
 const DOCUMENTS = Array.from({ length: 300 }, (_, at) => `doc:${at}`);
-const bodyOf = (key: string): string => textOf(key, key === 'doc:0' ? 5000 : 200);
+const bodyOf = (key: string): string => textOf(key, key === 'doc:0' ? 5000 : 70);
 const ODD_KEY = 'odd\n"key';
 const ITEMS = Array.from({ length: 40 }, (_, at) => textOf(`item${at}`, 1000));
 const ALL_KEYS = [...DOCUMENTS, ODD_KEY, 'list', 'early', 'late', 'last'];

@@ -30,11 +30,17 @@ test('a crash of the storage thread stops the node, and loses no acknowledged wr
     for (const crashAt = batch + 50 + 7 * crash; writer.isOpen; batch++) {
       if (batch === crashAt) signal(pid, crash % 2 === 0 ? 'SIGUSR2' : 'SIGURG');
       const keys = keysOfBatch(batch);
-      const { kind } = await writer.call('MSET', ...keys.flatMap((key) => [`${key}`, valueOfKey(key, batch)]));
-      for (const key of keys) versions.set(key, kind === 'ok' ? [batch] : [...(versions.get(key) ?? []), batch]);
+      const { kind } = await writer.call(
+        'MSET',
+        ...keys.flatMap((key) => [`${key}`, valueOfKey(key, batch)]),
+      );
+      for (const key of keys)
+        versions.set(key, kind === 'ok' ? [batch] : [...(versions.get(key) ?? []), batch]);
     }
     assert.ok(await waitForExit(pid, 60_000));
-    await eventually('the reason for the exit', () => /the storage thread (exited|failed)/.test(cluster.output));
+    await eventually('the reason for the exit', () =>
+      /the storage thread (exited|failed)/.test(cluster.output),
+    );
     cluster.output = '';
     cluster.startAgain('node-1');
     await eventually('the restart', () => cluster.isReady(1));

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { crc32c } from '@node-rs/crc32';
 import { isCorruption } from '../../src/storage/corruption.js';
 import { openChecksumEngine } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineWrite } from '../../src/storage/engine/engine.js';
@@ -29,6 +30,20 @@ async function countRows(engine: Engine, keysOnly: boolean): Promise<number> {
   const range = { from: key(''), to: key('z') };
   return (await readAllRows(engine, keysOnly ? { ...range, keysOnly: true } : range)).length;
 }
+
+test('the checksum is CRC32C for values of any length', async () => {
+  const raw = new MemoryEngine();
+  const engine = await openChecksumEngine(raw);
+  const checksumOf = async (value: Buffer): Promise<number> => {
+    await engine.write([{ kind: 'put', key: key('a'), value }], synced);
+    return (await raw.get(key('a')))!.readUInt32BE(value.length);
+  };
+  const seed = await checksumOf(Buffer.alloc(0));
+  for (let length = 1; length < 100; length++) {
+    const value = Buffer.from(Array.from({ length }, (_, at) => 37 * at + 91 * length));
+    assert.equal(await checksumOf(value), crc32c(value, seed), `${length} bytes`);
+  }
+});
 
 test('get, getMany and iterators detect a flipped bit in a value, and keys-only scans still work', async () => {
   const { raw, engine } = await withRows();
@@ -73,12 +88,12 @@ test('rejects an engine with a newer format version or without a version', async
   await engine.write([{ kind: 'put', key: version, value: Buffer.from([0, 0, 0, 9]) }], synced);
   await assert.rejects(
     openChecksumEngine(raw),
-    /format 9, written by a newer version.*supports only formats 2 to 4/,
+    /format 9, written by a newer version.*supports only formats 2 to 5/,
   );
   const old = new MemoryEngine();
   await old.write([put('a', 'unsealed')], synced);
   await assert.rejects(
     openChecksumEngine(old),
-    /format 1, written by an older version.*supports only formats 2 to 4/,
+    /format 1, written by an older version.*supports only formats 2 to 5/,
   );
 });

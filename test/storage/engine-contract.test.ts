@@ -1,5 +1,5 @@
 /** Contract tests that every engine must pass, and tests of the in-memory engine's crash simulation. */
-import { openThreaded } from './threaded.js';
+
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,6 +11,7 @@ import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { readFirstRows, readNextRows } from '../../src/storage/engine/rows.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
+import { openThreaded } from './threaded.js';
 import { TINY_SETTINGS, ValueLogDisk } from './values/harness.js';
 
 /** The engine under test. `reopen` closes it cleanly and opens it again. */

@@ -82,8 +82,15 @@ test('inline reads stay correct while the thread collects garbage and reopens th
 
 test('writes take effect in the order of the calls, although a large one takes longer to send', async (context) => {
   const { engine } = await open(context);
-  await Promise.all([engine.write(putRows(rowNumbers(10_000)), SYNCED), engine.write(putRows([0], 1), SYNCED)]);
-  assert.deepEqual(await engine.getMany([0, 1, 10_000].map(rowKey)), [valueOfRow(0, 1), valueOfRow(1), undefined]);
+  await Promise.all([
+    engine.write(putRows(rowNumbers(10_000)), SYNCED),
+    engine.write(putRows([0], 1), SYNCED),
+  ]);
+  assert.deepEqual(await engine.getMany([0, 1, 10_000].map(rowKey)), [
+    valueOfRow(0, 1),
+    valueOfRow(1),
+    undefined,
+  ]);
 });
 
 test('a scan and a blind write get only the head of a string', async (context) => {

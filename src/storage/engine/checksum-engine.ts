@@ -10,7 +10,7 @@
  *   formats are rejected.
  */
 import { crc32c } from '@node-rs/crc32';
-import { u32 } from '../../util/bytes.js';
+import { allocateShortLived, u32 } from '../../util/bytes.js';
 import { CorruptionError } from '../corruption.js';
 import {
   EMPTY_ENGINE_STATS,
@@ -167,6 +167,22 @@ function hashKey(key: Buffer): number {
   return hash >>> 0;
 }
 
+/** The table of CRC32C, for one byte at a time. */
+const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte;
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0);
+  return crc;
+});
+/** For a value of up to this size, such as a pointer, a loop is faster than a native call. */
+const SHORT_VALUE_BYTES = 40;
+
+function checksumOf(key: Buffer, value: Buffer): number {
+  if (value.length > SHORT_VALUE_BYTES) return crc32c(value, hashKey(key));
+  let crc = ~hashKey(key);
+  for (let at = 0; at < value.length; at++) crc = (crc >>> 8) ^ CRC_TABLE[(crc ^ value[at]!) & 0xff]!;
+  return ~crc >>> 0;
+}
+
 /**
  * Adds the checksums lazily during iteration, because doing so for an entire large batch at once would block
  * the event loop.
@@ -183,9 +199,9 @@ class ChecksumBatch implements EngineBatch {
 }
 
 function appendChecksum(key: Buffer, value: Buffer): Buffer {
-  const bytes = Buffer.allocUnsafe(value.length + CHECKSUM_BYTES);
+  const bytes = allocateShortLived(value.length + CHECKSUM_BYTES);
   bytes.set(value);
-  bytes.writeUInt32BE(crc32c(value, hashKey(key)), value.length);
+  bytes.writeUInt32BE(checksumOf(key, value), value.length);
   return bytes;
 }
 
@@ -196,7 +212,7 @@ function appendChecksum(key: Buffer, value: Buffer): Buffer {
 export function verifyChecksum(key: Buffer, stored: Buffer): Buffer {
   const value = stored.subarray(0, Math.max(0, stored.length - CHECKSUM_BYTES));
   const isValid =
-    stored.length >= CHECKSUM_BYTES && crc32c(value, hashKey(key)) === stored.readUInt32BE(value.length);
+    stored.length >= CHECKSUM_BYTES && checksumOf(key, value) === stored.readUInt32BE(value.length);
   if (!isValid)
     throw new CorruptionError(
       `storage engine: checksum mismatch for key ${key.subarray(0, 64).toString('hex')}`,

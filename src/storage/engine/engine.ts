@@ -25,7 +25,7 @@ export interface Engine {
   get(key: Buffer): Promise<Buffer | undefined>;
   /**
    * Like `get`, but blocks the event loop until the row has been read. Returns `NOT_READY` if it cannot do so
-   * now. The caller then uses `get`, which also reports any error.
+   * now. The caller then uses `get`, which also reports any error. The key may be reused after the call.
    */
   readonly getNow?: (key: Buffer, options?: ReadOptions) => InlineRead;
   /** Returns the values in the order of `keys`. */

@@ -114,11 +114,25 @@ const REOPEN_RETRY_MS = 100;
  * generated, encoded and checksummed on demand. A chained batch of 50,000 operations takes 20-30 ms, compared
  * with 350-390 ms for an array, which abstract-level validates and copies.
  */
-const SLICE_OPERATIONS = 50;
+const SLICE_OPERATIONS = 500;
 /** Number of bytes added to a native batch between two yields. Each value is copied on the event loop. */
 const SLICE_BYTES = 1024 * 1024;
+/** A native batch keeps its capacity, so one that has grown beyond this is replaced. */
+const REUSED_BATCH_BYTES_MAX = 8 * 1024 * 1024;
 
 export type Database = ClassicLevel<Buffer, Buffer>;
+
+/**
+ * The methods with which classic-level implements a chained batch. Unlike the public ones, they allow it to be written
+ * again. Its native memory is freed only by the garbage collector, which does not know its size.
+ */
+interface NativeBatch {
+  _put(key: Buffer, value: Buffer): void;
+  _del(key: Buffer): void;
+  _clear(): void;
+  _write(options: { readonly sync: boolean }): Promise<void>;
+  close(): Promise<void>;
+}
 
 /** Opens the database in `path`, and creates the directory and the database if they do not exist. */
 export async function openLevelEngine(path: string, options: LevelEngineOptions = {}): Promise<Engine> {
@@ -179,6 +193,7 @@ class LevelEngine implements Engine {
   /** Set while the database is closed in order to be reopened. Reads wait for it. */
   private reopening: Promise<void> | undefined;
   private isClosing = false;
+  private batch: NativeBatch | undefined;
   private levelStats = EMPTY_ENGINE_STATS;
 
   constructor(
@@ -222,9 +237,15 @@ class LevelEngine implements Engine {
       // Check first, so that a failed check does not reject a batch that has been written.
       if (this.uncheckedBytes >= Math.min(FILE_CHECK_INTERVAL_BYTES, this.writeBufferBytes))
         await this.checkFiles();
-      const native = await this.encode(batch);
+      if (this.database.status !== 'open') throw new Error('the storage engine is closed');
+      this.batch ??= this.database.batch() as unknown as NativeBatch;
+      const native = this.batch;
+      const bytes = await this.encode(batch, native);
       if (this.deleted.isSaveDue) await this.deleted.save();
-      await this.mutate(() => native.write({ sync: options.sync }));
+      await this.mutate(() => native._write({ sync: options.sync }));
+      if (bytes <= REUSED_BATCH_BYTES_MAX) return;
+      this.batch = undefined;
+      await native.close();
     });
   }
 
@@ -325,16 +346,18 @@ class LevelEngine implements Engine {
     return read();
   }
 
-  private async encode(batch: EngineBatch): Promise<ReturnType<Database['batch']>> {
-    const native = this.database.batch();
+  /** Returns the size of the batch. */
+  private async encode(batch: EngineBatch, native: NativeBatch): Promise<number> {
+    const before = this.unflushedBytes;
+    native._clear();
     let operations = 0;
     let bytes = 0;
     for (const write of batch) {
       if (write.kind === 'put') {
-        native.put(write.key, write.value);
+        native._put(write.key, write.value);
         bytes += write.value.length;
       } else {
-        native.del(write.key);
+        native._del(write.key);
         this.deleted.add(write.key);
       }
       bytes += write.key.length;
@@ -345,7 +368,7 @@ class LevelEngine implements Engine {
       await yieldToEventLoop();
     }
     this.countWritten(bytes);
-    return native;
+    return this.unflushedBytes - before;
   }
 
   private countWritten(bytes: number): void {
@@ -426,6 +449,7 @@ class LevelEngine implements Engine {
 
   private async closeDatabase(): Promise<void> {
     await this.snapshots.closeAll();
+    this.batch = undefined;
     await this.database.close();
     await this.options.owner?.close();
   }

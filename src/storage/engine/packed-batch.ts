@@ -1,79 +1,127 @@
 /**
- * A batch whose rows are packed into a few large buffers. It can be transferred to another thread without a copy, and
- * kept in memory without tens of thousands of small objects being promoted to V8's old generation.
+ * Rows that are packed into a few large buffers. They can be sent to another thread as a whole, and kept in memory
+ * without tens of thousands of small objects being promoted to V8's old generation.
  *
  *   row  u32 key length | i32 value length, or -1 for a deletion | key | value
  */
+import { Slicer } from '../../util/bytes.js';
 import type { EngineBatch, EngineWrite } from './engine.js';
 
-/** Buffers double in size between these limits, so that a small batch allocates little. */
-const SLAB_BYTES_MIN = 2048;
-const SLAB_BYTES_MAX = 512 * 1024;
-const ROW_HEADER_BYTES = 8;
+export const SLAB_BYTES_MAX = 256 * 1024;
+/** The buffers of a list grow through these sizes, so that a small batch takes little memory. */
+const SLAB_SIZES = [1024, 4096, 16 * 1024, 64 * 1024, SLAB_BYTES_MAX];
+const FREE_SLABS_MAX = 64;
+export const ROW_HEADER_BYTES = 8;
 const DELETED = -1;
+
+/**
+ * The released buffers of each size. A buffer lives long enough to be promoted, and V8 would let 64 MiB of dead ones
+ * accumulate, and then collect the whole heap.
+ */
+const freeSlabs = new Map(SLAB_SIZES.map((size) => [size, [] as Slicer[]]));
 
 /** An append-only list of buffers, none of which shares its memory. Bytes never move once they are written. */
 export class Slabs {
-  private readonly full: Buffer[] = [];
-  private current: Buffer = Buffer.alloc(0);
-  /** The number of bytes in use in the current buffer. */
+  readonly all: Slicer[] = [];
+  private readonly lengths: number[] = [];
+  /** The number of bytes in use in the last buffer. */
   used = 0;
 
-  /** Returns the current buffer, after replacing it if it has less than `bytes` of free space. */
+  /** Returns the last buffer, after adding one if it has less than `bytes` of free space. */
   reserve(bytes: number): Buffer {
-    if (this.used + bytes <= this.current.length) return this.current;
-    if (this.used > 0) this.full.push(this.current.subarray(0, this.used));
-    const doubled = Math.min(SLAB_BYTES_MAX, Math.max(SLAB_BYTES_MIN, 2 * this.current.length));
-    this.current = Buffer.allocUnsafeSlow(Math.max(bytes, doubled));
+    const { all } = this;
+    const last = all.length === 0 ? undefined : all[all.length - 1]!.bytes;
+    if (last !== undefined && this.used + bytes <= last.length) return last;
+    if (last !== undefined) this.lengths.push(this.used);
+    const wanted = Math.max(bytes, Math.min(SLAB_BYTES_MAX, 1 + (last?.length ?? 0)));
+    const size = SLAB_SIZES.find((candidate) => candidate >= wanted) ?? bytes;
+    const slab = freeSlabs.get(size)?.pop() ?? new Slicer(Buffer.allocUnsafeSlow(size));
+    all.push(slab);
     this.used = 0;
-    return this.current;
+    return slab.bytes;
   }
 
-  contents(): readonly Buffer[] {
-    return this.used === 0 ? this.full : [...this.full, this.current.subarray(0, this.used)];
+  /** Empties the list, and lets others reuse its buffers. No slice of them may be used afterward. */
+  release(): void {
+    for (const slab of this.all.splice(0)) {
+      const free = freeSlabs.get(slab.bytes.length);
+      if (free !== undefined && free.length < FREE_SLABS_MAX) free.push(slab);
+    }
+    this.lengths.length = 0;
   }
-}
 
-export class BatchPacker {
-  private readonly slabs = new Slabs();
-
-  /** An undefined value is a deletion. */
-  add(key: Uint8Array, value: Uint8Array | undefined): void {
-    const { slabs } = this;
-    const rowBytes = ROW_HEADER_BYTES + key.length + (value?.length ?? 0);
-    const slab = slabs.reserve(rowBytes);
-    const at = slabs.used;
-    slab.writeInt32LE(key.length, at);
-    slab.writeInt32LE(value?.length ?? DELETED, at + 4);
-    slab.set(key, at + ROW_HEADER_BYTES);
-    if (value !== undefined) slab.set(value, at + ROW_HEADER_BYTES + key.length);
-    slabs.used += rowBytes;
+  /** Appends a row, and returns its offset in the last buffer. An undefined value is a deletion. */
+  addRow(key: Uint8Array, value: Uint8Array | undefined): number {
+    const slab = this.reserve(packedBytes(key, value));
+    const at = this.used;
+    this.used = packRow(key, value, slab, at);
+    return at;
   }
 
   addWrite(write: EngineWrite): void {
-    this.add(write.key, write.kind === 'put' ? write.value : undefined);
+    this.addRow(write.key, write.kind === 'put' ? write.value : undefined);
   }
 
-  finish(): PackedBatch {
-    return new PackedBatch(this.slabs.contents());
+  contents(): readonly Buffer[] {
+    return this.all.map((slab, number) => slab.slice(0, this.lengths[number] ?? this.used));
   }
 }
 
+export function packedBytes(key: Uint8Array, value: Uint8Array | undefined): number {
+  return ROW_HEADER_BYTES + key.length + (value?.length ?? 0);
+}
+
+/** Writes a row, and returns the offset after it. */
+export function packRow(key: Uint8Array, value: Uint8Array | undefined, out: Buffer, at: number): number {
+  writeLength(out, at, key.length);
+  writeLength(out, at + 4, value?.length ?? DELETED);
+  out.set(key, at + ROW_HEADER_BYTES);
+  if (value !== undefined) out.set(value, at + ROW_HEADER_BYTES + key.length);
+  return at + packedBytes(key, value);
+}
+
+export function keyBytesAt(slab: Buffer, at: number): number {
+  return readLength(slab, at);
+}
+
+export function keyAt(slab: Slicer, at: number): Buffer {
+  return slab.slice(at + ROW_HEADER_BYTES, keyBytesAt(slab.bytes, at));
+}
+
+export function isDeletedAt(slab: Buffer, at: number): boolean {
+  return readLength(slab, at + 4) === DELETED;
+}
+
+/** The row must not be a deletion. */
+export function valueAt(slab: Slicer, at: number): Buffer {
+  return slab.slice(at + ROW_HEADER_BYTES + keyBytesAt(slab.bytes, at), readLength(slab.bytes, at + 4));
+}
+
 export class PackedBatch implements EngineBatch {
-  constructor(readonly slabs: readonly Uint8Array[]) {}
+  constructor(private readonly slabs: readonly Uint8Array[]) {}
 
   *[Symbol.iterator](): Iterator<EngineWrite> {
     for (const { buffer, byteOffset, length } of this.slabs) {
-      const slab = Buffer.from(buffer, byteOffset, length);
+      const slab = new Slicer(Buffer.from(buffer, byteOffset, length));
       for (let at = 0; at < length; ) {
-        const valueAt = at + ROW_HEADER_BYTES + slab.readInt32LE(at);
-        const valueBytes = slab.readInt32LE(at + 4);
-        const key = slab.subarray(at + ROW_HEADER_BYTES, valueAt);
-        at = valueAt + Math.max(0, valueBytes);
-        yield valueBytes === DELETED
-          ? { kind: 'delete', key }
-          : { kind: 'put', key, value: slab.subarray(valueAt, at) };
+        const key = keyAt(slab, at);
+        const value = isDeletedAt(slab.bytes, at) ? undefined : valueAt(slab, at);
+        at += packedBytes(key, value);
+        yield value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value };
       }
     }
   }
+}
+
+// The methods of Buffer validate their arguments, which takes longer than this.
+
+function writeLength(out: Buffer, at: number, length: number): void {
+  out[at] = length;
+  out[at + 1] = length >> 8;
+  out[at + 2] = length >> 16;
+  out[at + 3] = length >> 24;
+}
+
+function readLength(bytes: Buffer, at: number): number {
+  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }

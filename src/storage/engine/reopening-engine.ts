@@ -289,12 +289,12 @@ class LastWriteTracker implements EngineBatch {
 }
 
 function toLastSyncedWrite(last: EngineWrite): LastSyncedWrite {
-  const { key } = last;
+  const key = Buffer.from(last.key);
   if (last.kind === 'delete') return { key, valueBytes: undefined, value: undefined };
   const { value } = last;
   return {
     key,
     valueBytes: value.length,
-    value: value.length <= VERIFIED_VALUE_BYTES_MAX ? value : undefined,
+    value: value.length <= VERIFIED_VALUE_BYTES_MAX ? Buffer.from(value) : undefined,
   };
 }

@@ -1,12 +1,15 @@
 /**
- * Remote procedure calls between two threads, in both directions. Calls start in the order in which they are made. An
- * argument or a result is copied, except for the buffers in its `slabs` property, which are transferred.
+ * Remote procedure calls between two threads, in both directions. Calls start in the order in which they are made.
+ *
+ * Buffers are copied rather than transferred. Once a thread has transferred one, V8 checks on every access to any
+ * buffer whether it is still there, which makes loops over bytes up to twice as slow.
  */
 import type { MessagePort, Worker } from 'node:worker_threads';
 import { ErrorCopies, type ErrorCopy } from './error-copies.js';
 
 type Message =
   | { readonly kind: 'call'; readonly id: number; readonly method: string; readonly value: unknown }
+  | { readonly kind: 'notice'; readonly method: string; readonly value: unknown }
   | { readonly kind: 'result'; readonly id: number; readonly value: unknown }
   | { readonly kind: 'error'; readonly id: number; readonly value: ErrorCopy };
 
@@ -39,6 +42,11 @@ export class Channel<Remote> {
     });
   }
 
+  /** Like `call`, for a method that cannot fail and has no result. */
+  notify<Name extends keyof Remote & string>(method: Name, value?: Argument<Remote[Name]>): void {
+    if (this.failure === undefined) this.post({ kind: 'notice', method, value });
+  }
+
   /** Rejects all pending and future calls. */
   close(failure: Error): void {
     this.failure ??= failure;
@@ -47,6 +55,7 @@ export class Channel<Remote> {
   }
 
   private receive(message: Message): void {
+    if (message.kind === 'notice') return void this.invoke(message.method, message.value);
     if (message.kind === 'call') return void this.serve(message.id, message.method, message.value);
     const call = this.pending.get(message.id);
     this.pending.delete(message.id);
@@ -56,18 +65,17 @@ export class Channel<Remote> {
 
   private async serve(id: number, method: string, argument: unknown): Promise<void> {
     try {
-      const methods = this.local as Record<string, (argument: unknown) => unknown>;
-      this.post({ kind: 'result', id, value: await methods[method]!(argument) });
+      this.post({ kind: 'result', id, value: await this.invoke(method, argument) });
     } catch (error) {
       this.post({ kind: 'error', id, value: this.errors.encode(error) });
     }
   }
 
+  private invoke(method: string, argument: unknown): unknown {
+    return (this.local as Record<string, (argument: unknown) => unknown>)[method]!(argument);
+  }
+
   private post(message: Message): void {
-    const { slabs } = (message.value ?? {}) as { readonly slabs?: readonly Uint8Array<ArrayBuffer>[] };
-    this.port.postMessage(
-      message,
-      slabs?.map(({ buffer }) => buffer),
-    );
+    this.port.postMessage(message);
   }
 }

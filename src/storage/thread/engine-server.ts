@@ -3,7 +3,7 @@ import type { Log } from '../../runtime/env.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import { EMPTY_ENGINE_STATS, type Engine, type EngineStats } from '../engine/engine.js';
 import type { DatabaseOwner } from '../engine/level-engine.js';
-import { BatchPacker, PackedBatch } from '../engine/packed-batch.js';
+import { PackedBatch, Slabs } from '../engine/packed-batch.js';
 import type { ValueLogOwner } from '../values/options.js';
 import { Channel, type Port } from './channel.js';
 import { decodeRange, type HostCalls, type Step, type ThreadCalls } from './protocol.js';
@@ -27,6 +27,7 @@ export class EngineServer implements ThreadCalls {
   private engine!: Engine;
   /** The host's answer as of its latest call. */
   private mayCreate = false;
+  private batch = new Slabs();
 
   constructor(
     port: Port,
@@ -38,7 +39,7 @@ export class EngineServer implements ThreadCalls {
   async open(): Promise<EngineStats> {
     const { channel } = this;
     const logAt = (level: keyof Log) => (message: string, fields?: object) =>
-      void channel.call('log', { level, message, fields });
+      channel.notify('log', { level, message, fields });
     this.engine = await this.openEngine({
       log: { debug: logAt('debug'), info: logAt('info'), warn: logAt('warn'), error: logAt('error') },
       database: {
@@ -47,26 +48,26 @@ export class EngineServer implements ThreadCalls {
       },
       listener: {
         onUnreadableRow: (key, error) =>
-          void channel.call('onUnreadableRow', { key: toLatin1(key), error: channel.errors.encode(error) }),
-        onRepaired: () => void channel.call('onRepaired'),
+          channel.notify('onUnreadableRow', { key: toLatin1(key), error: channel.errors.encode(error) }),
+        onRepaired: () => channel.notify('onRepaired'),
       },
       mayCreate: () => this.mayCreate,
-      scrubTables: (names) => void channel.call('scrubTables', names),
+      scrubTables: (names) => channel.notify('scrubTables', names),
       removeFile: (path) => channel.call('removeFile', path),
     });
     return this.stats();
   }
 
-  async getMany({ keys, options }: Call<'getMany'>): Promise<PackedBatch> {
-    const packer = new BatchPacker();
-    for (const value of await this.engine.getMany(keys.map(fromLatin1), options)) packer.add(NO_KEY, value);
-    return packer.finish();
+  async getMany({ keys, options }: Call<'getMany'>): Promise<readonly Uint8Array[]> {
+    const slabs = new Slabs();
+    for (const value of await this.engine.getMany(keys.map(fromLatin1), options)) slabs.addRow(NO_KEY, value);
+    return slabs.contents();
   }
 
   /** Joins the engine's short steps, because each call costs the host an iteration of its event loop. */
   async readStep({ range, count }: Call<'readStep'>): Promise<Step> {
     const iterator = this.engine.iterate(decodeRange(range));
-    const packer = new BatchPacker();
+    const slabs = new Slabs();
     const valueBytes: (number | undefined)[] = [];
     let isLast = false;
     try {
@@ -74,7 +75,7 @@ export class EngineServer implements ThreadCalls {
         const rows = await iterator.next(count - valueBytes.length);
         isLast = rows.length === 0;
         for (const [key, value, wholeBytes] of rows) {
-          packer.add(key, range.keysOnly ? NO_KEY : value);
+          slabs.addRow(key, range.keysOnly ? NO_KEY : value);
           valueBytes.push(wholeBytes);
           bytes += key.length + value.length;
         }
@@ -82,16 +83,29 @@ export class EngineServer implements ThreadCalls {
     } finally {
       await iterator.close();
     }
-    return { slabs: packer.finish().slabs, valueBytes, isLast };
+    return { slabs: slabs.contents(), valueBytes, isLast };
   }
 
   async approximateSize(range: Call<'approximateSize'>): Promise<number> {
     return (await this.engine.approximateSize?.(decodeRange(range))) ?? 0;
   }
 
-  async write({ slabs, options, mayCreate }: Call<'write'>): Promise<EngineStats> {
+  /** Copies the rows, so that the message dies young. */
+  addRows(rows: Uint8Array): void {
+    this.batch.reserve(rows.length).set(rows, this.batch.used);
+    this.batch.used += rows.length;
+  }
+
+  discardRows(): void {
+    this.batch.release();
+  }
+
+  async write({ options, mayCreate }: Call<'write'>): Promise<EngineStats> {
+    const { batch } = this;
+    this.batch = new Slabs();
     this.mayCreate = mayCreate;
-    await this.engine.write(new PackedBatch(slabs), options);
+    await this.engine.write(new PackedBatch(batch.contents()), options);
+    batch.release();
     return this.stats();
   }
 

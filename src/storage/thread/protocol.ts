@@ -9,13 +9,12 @@ import type { DatabaseOptions } from '../engine/level-engine.js';
 import type { ErrorCopy } from './error-copies.js';
 
 /** The contents of a `PackedBatch`. */
-interface Packed {
-  readonly slabs: readonly Uint8Array[];
-}
+type Packed = readonly Uint8Array[];
 
 export type SentRange = Omit<EngineRange, 'from' | 'to'> & { readonly from: string; readonly to: string };
 
-export interface Step extends Packed {
+export interface Step {
+  readonly slabs: Packed;
   /** The third element of each `EngineRow`. */
   readonly valueBytes: readonly (number | undefined)[];
   readonly isLast: boolean;
@@ -30,7 +29,10 @@ export interface ThreadCalls {
   }): Promise<Packed>;
   readStep(call: { readonly range: SentRange; readonly count: number }): Promise<Step>;
   approximateSize(range: SentRange): Promise<number>;
-  write(call: Packed & { readonly options: WriteOptions; readonly mayCreate: boolean }): Promise<EngineStats>;
+  /** Adds packed rows to the batch of the next `write`. */
+  addRows(slab: Uint8Array): void;
+  discardRows(): void;
+  write(call: { readonly options: WriteOptions; readonly mayCreate: boolean }): Promise<EngineStats>;
   reclaimSpace(call: {
     readonly scope: ReclaimScope;
     readonly mayCreate: boolean;

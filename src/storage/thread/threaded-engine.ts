@@ -7,7 +7,7 @@
  */
 import { basename } from 'node:path';
 import type { Worker } from 'node:worker_threads';
-import { type Env, yieldToEventLoop } from '../../runtime/env.js';
+import { yieldToEventLoop } from '../../runtime/env.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import {
   EMPTY_ENGINE_STATS,
@@ -22,7 +22,7 @@ import {
   type ReclaimScope,
   type WriteOptions,
 } from '../engine/engine.js';
-import { BatchPacker, PackedBatch } from '../engine/packed-batch.js';
+import { PackedBatch, packedBytes, packRow, SLAB_BYTES_MAX } from '../engine/packed-batch.js';
 import { rangeAfter } from '../engine/rows.js';
 import { parseValueFileName } from '../values/block.js';
 import { ValueFileReader } from '../values/file-reader.js';
@@ -32,9 +32,8 @@ import { Channel } from './channel.js';
 import { encodeRange, type HostCalls, type ThreadCalls } from './protocol.js';
 import { SharedDatabase } from './shared-database.js';
 
-/** The event loop runs after this many rows or bytes have been packed, which takes about a millisecond. */
-const SLICE_ROWS = 2048;
-const SLICE_BYTES = 1024 * 1024;
+/** The event loop runs after this many buffers of rows have been sent, which takes about a millisecond. */
+const SLABS_PER_SLICE = 2;
 
 export interface ThreadedEngineDeps extends Omit<ValueLogDeps, 'settings' | 'readInline'> {
   /** The directory of the LevelDB database. */
@@ -57,6 +56,7 @@ class ThreadedEngine implements Engine {
   private readonly inline: InlineReader;
   /** Resolves when all earlier batches have been sent, so that writes keep their order. */
   private sent: Promise<unknown> = Promise.resolve();
+  private readonly slab = Buffer.allocUnsafeSlow(SLAB_BYTES_MAX);
   private lastStats = EMPTY_ENGINE_STATS;
   private isRefreshingStats = false;
   private isOpen = false;
@@ -93,17 +93,39 @@ class ThreadedEngine implements Engine {
   }
 
   async getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
-    const { slabs } = await this.channel.call('getMany', { keys: keys.map(toLatin1), options });
+    const slabs = await this.channel.call('getMany', { keys: keys.map(toLatin1), options });
     return Array.from(new PackedBatch(slabs), (row) => (row.kind === 'put' ? row.value : undefined));
   }
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
-    const packing = this.sent.then(() => pack(batch, this.deps.env));
-    const written = packing.then(({ slabs }) =>
-      this.channel.call('write', { slabs, options, mayCreate: this.deps.mayCreate() }),
+    const sending = this.sent.then(() => this.sendRows(batch));
+    const written = sending.then(() =>
+      this.channel.call('write', { options, mayCreate: this.deps.mayCreate() }),
     );
-    this.sent = packing.catch(() => {});
+    this.sent = sending.catch(() => this.channel.notify('discardRows'));
     this.lastStats = await written;
+  }
+
+  private async sendRows(batch: EngineBatch): Promise<void> {
+    const { slab, channel } = this;
+    let [used, slabCount] = [0, 0];
+    for (const write of batch) {
+      const value = write.kind === 'put' ? write.value : undefined;
+      const rowBytes = packedBytes(write.key, value);
+      if (used > 0 && used + rowBytes > slab.length) {
+        channel.notify('addRows', slab.subarray(0, used));
+        used = 0;
+        if (++slabCount % SLABS_PER_SLICE === 0) await yieldToEventLoop(this.deps.env);
+      }
+      if (rowBytes <= slab.length) used = packRow(write.key, value, slab, used);
+      else {
+        const own = Buffer.allocUnsafeSlow(rowBytes);
+        channel.notify('addRows', own.subarray(0, packRow(write.key, value, own, 0)));
+        await yieldToEventLoop(this.deps.env);
+      }
+    }
+    // Sending a part of a buffer would copy all of it.
+    if (used > 0) channel.notify('addRows', new Uint8Array(slab.subarray(0, used)));
   }
 
   iterate(range: EngineRange): EngineIterator {
@@ -147,7 +169,7 @@ class ThreadedEngine implements Engine {
   }
 
   stopWaiting(): void {
-    this.channel.call('stopWaiting').catch(() => {});
+    this.channel.notify('stopWaiting');
   }
 
   close(): Promise<void> {
@@ -193,17 +215,4 @@ class ThreadedEngine implements Engine {
     await this.database.close();
     await this.valueFiles.close();
   }
-}
-
-async function pack(batch: EngineBatch, env: Pick<Env, 'defer'>): Promise<PackedBatch> {
-  const packer = new BatchPacker();
-  let [rows, bytes] = [0, 0];
-  for (const write of batch) {
-    packer.addWrite(write);
-    if (write.kind === 'put') bytes += write.value.length;
-    if (++rows < SLICE_ROWS && bytes < SLICE_BYTES) continue;
-    [rows, bytes] = [0, 0];
-    await yieldToEventLoop(env);
-  }
-  return packer.finish();
 }

@@ -4,7 +4,7 @@
  * the tree is written, so both are held in memory in between.
  */
 import type { EngineBatch, EngineWrite } from '../engine/engine.js';
-import { BatchPacker, Slabs } from '../engine/packed-batch.js';
+import { PackedBatch, Slabs } from '../engine/packed-batch.js';
 import { BlockEncoder } from './block.js';
 import type { RowLayout, ValueLogSettings } from './options.js';
 import { encodePointer, escapeValue, sampleRow } from './tree-rows.js';
@@ -31,7 +31,7 @@ interface PendingRow {
 }
 
 export class SeparatedBatch {
-  private readonly tree = new BatchPacker();
+  private readonly tree = new Slabs();
   private readonly blocks = new Slabs();
   private readonly encoder = new BlockEncoder();
   /** The rows since the first one of the open block. A pointer needs the block's length, and rows keep their order. */
@@ -78,11 +78,17 @@ export class SeparatedBatch {
 
   /** Returns the rows for the tree. Must be called last. */
   finishTree(): EngineBatch {
-    return this.tree.finish();
+    return new PackedBatch(this.tree.contents());
+  }
+
+  /** Called once the tree has been written. */
+  release(): void {
+    this.blocks.release();
+    this.tree.release();
   }
 
   private addInOrder(key: Buffer, value: Buffer | undefined): void {
-    if (this.blockRows === 0) this.tree.add(key, value);
+    if (this.blockRows === 0) this.tree.addRow(key, value);
     else if (this.pending.push({ key, value, position: IN_TREE }) >= PENDING_ROWS_MAX) this.closeBlock();
   }
 
@@ -93,10 +99,10 @@ export class SeparatedBatch {
     const { file, offset } = tail;
     const blockBytes = this.encoder.close(tail, this.blocks);
     for (const { key, value, position } of pending) {
-      if (value === undefined || position === IN_TREE) tree.add(key, value);
+      if (value === undefined || position === IN_TREE) tree.addRow(key, value);
       else {
         const pointer = { file, offset, blockBytes, position, valueBytes: value.length };
-        tree.add(key, encodePointer(pointer, value, this.layout.headBytes(key, value)));
+        tree.addRow(key, encodePointer(pointer, value, this.layout.headBytes(key, value)));
       }
     }
     tail.offset += blockBytes;

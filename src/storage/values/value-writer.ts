@@ -118,6 +118,7 @@ export class ValueWriter {
     try {
       await this.tree.write(rows.finishTree(), { ...options, sync: true });
       this.isInDoubt = false;
+      rows.release();
     } catch (error) {
       this.isInDoubt = true;
       // The samples were rejected with the batch, so the survey cannot find this garbage.

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { openEngineStack } from '../../../src/node/disk/engine-stack.js';
-import { realEnv } from '../../../testkit/real-env.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { keyHashesOf, recordKey } from '../../../src/slot/model/key-encoding.js';
 import { CorruptionError } from '../../../src/storage/corruption.js';
@@ -12,6 +11,7 @@ import { MemoryEngine } from '../../../src/storage/engine/memory-engine.js';
 import { readAllRows } from '../../../src/storage/engine/rows.js';
 import { blockLengthAt, valueFilePath } from '../../../src/storage/values/block.js';
 import { fileRow, progressRow, SAMPLE_ROWS } from '../../../src/storage/values/tree-rows.js';
+import { realEnv } from '../../../testkit/real-env.js';
 import { SimFiles } from '../../sim/sim-files.js';
 import {
   deleteRows,
