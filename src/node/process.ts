@@ -28,6 +28,7 @@ import { memoryLimits } from '../runtime/memory-limit.js';
 import { openProcessDirectory, waitForStopSignal } from '../runtime/process.js';
 import { awakeMs, cachedAwakeMs, systemEnv } from '../runtime/system-env.js';
 import { chargeScriptsTo } from '../scripting/state-machine.js';
+import { seedNameHashes } from '../slot/state/pool/name-hash.js';
 import { SyncMarkFile } from '../storage/binlog/sync-mark.js';
 import { isCorruption } from '../storage/corruption.js';
 import { DiskFull } from '../storage/disk-full.js';
@@ -226,6 +227,7 @@ class NodeProcess {
     this.ports = resolvePorts(config);
     limitAccounts(env.memory, config, memoryLimits());
     chargeScriptsTo(env.memory);
+    seedNameHashes(env.random.u32());
     this.clientMemory = new ClientMemory(env);
     this.security = loadSecurityFromSettings(config);
     this.stopWatchingSecrets = watchSecretFiles(config, this.security, env);

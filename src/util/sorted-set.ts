@@ -1,4 +1,4 @@
-/** A sorted set of objects: a B+tree of two levels, whose leaves are shared between copies until they change. */
+/** A sorted set: a B+tree of two levels, whose leaves are shared between copies until they change. */
 import { partitionPoint } from './lists.js';
 
 /** Items are sorted by rank, and then by `compare`. A search compares ranks without touching the items' memory. */
@@ -16,7 +16,7 @@ interface Node<Item> {
 
 const LEAF_ITEMS_MAX = 64;
 
-export class SortedSet<Item extends object> {
+export class SortedSet<Item extends object | number> {
   /** No leaf is empty. */
   private leaves: Node<Item>[] = [];
   /** The last item of each leaf. */
@@ -133,7 +133,8 @@ export class SortedSet<Item extends object> {
 
   private insertLeaf(at: number, items: Item[], ranks: number[]): void {
     this.leaves.splice(at, 0, { items, ranks, isShared: false });
-    insert(this.root, at, ranks.at(-1)!, items.at(-1)!);
+    this.root.items.splice(at, 0, items.at(-1)!);
+    this.root.ranks.splice(at, 0, ranks.at(-1)!);
   }
 
   private updateRoot(leafAt: number): void {
@@ -144,8 +145,14 @@ export class SortedSet<Item extends object> {
 }
 
 function insert<Item>({ items, ranks }: Node<Item>, at: number, rank: number, item: Item): void {
-  items.splice(at, 0, item);
-  ranks.splice(at, 0, rank);
+  // For arrays of this size, a loop is several times faster than `splice`.
+  let to = items.push(item) - 1;
+  for (ranks.push(rank); to > at; to--) {
+    items[to] = items[to - 1]!;
+    ranks[to] = ranks[to - 1]!;
+  }
+  items[at] = item;
+  ranks[at] = rank;
 }
 
 function copyNode<Item>({ items, ranks }: Node<Item>): Node<Item> {

@@ -146,10 +146,14 @@ export class ColdSlot {
 
   /** Returns a hash of the rows that a checkpoint would write. */
   digestOfChanges(): string {
+    const { tables, stateId } = this.state.buffer.active;
+    const writes = tables.flatMap((table) => [...encodeRows(stateId, table.kind, table)]);
+    const rows = new Map(writes.map((row) => [row.key.toString('latin1'), row]));
     const hash = createHash('sha1');
-    for (const table of this.state.buffer.active.tables)
-      for (const row of encodeRows(0, table.kind, table))
-        hash.update(row.key).update(row.kind === 'put' ? row.value : row.kind);
+    for (const key of [...rows.keys()].sort()) {
+      const row = rows.get(key)!;
+      hash.update(row.key).update(row.kind === 'put' ? row.value : row.kind);
+    }
     return hash.digest('hex');
   }
 

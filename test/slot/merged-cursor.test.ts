@@ -19,7 +19,12 @@ import {
   type RowKind,
 } from '../../src/slot/state/buffer/row-kinds.js';
 import { WriteBuffer } from '../../src/slot/state/buffer/write-buffer.js';
-import { createCachedRecord, HASH_UNKNOWN, NOT_HASHED } from '../../src/slot/state/pool/cached-record.js';
+import {
+  type CachedRecord,
+  createCachedRecord,
+  HASH_UNKNOWN,
+  NOT_HASHED,
+} from '../../src/slot/state/pool/cached-record.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { sweepKeys } from '../../src/slot/state/usage/key-sweep.js';
 import { byteListOf } from '../../src/slot/tree/byte-list.js';
@@ -118,7 +123,7 @@ class Scenario {
         const row = this.make(random.below(IDS), random.below(3) === 0 ? undefined : `v${step}`);
         const key = kind.key(buffer.active.stateId, row).toString('hex');
         if (kind === EXPIRIES && kind.isDeleted(row) !== this.model.has(key)) continue;
-        buffer.active.tableOf(kind).put(row);
+        this.put(row);
         if (kind.isDeleted(row)) this.model.delete(key);
         else this.model.set(key, kind.value(row).toString('hex'));
       }
@@ -127,8 +132,18 @@ class Scenario {
     this.isRunning = false;
   }
 
+  /** A record may be packed if it is the layer's first version of its key. */
+  private put(row: object): void {
+    const { kind, buffer, random } = this;
+    const { packed, records, stateId } = buffer.active;
+    const key = kind.key(stateId, row);
+    const isFirst = kind === RECORDS && packed.find(key) === undefined && !records.get(row as CachedRecord);
+    if (isFirst && random.below(2) === 0) packed.add(key, kind.isDeleted(row) ? undefined : kind.value(row));
+    else buffer.active.tableOf(kind).put(row);
+  }
+
   private async checkpoint(): Promise<void> {
-    const { random, buffer, engine, kind } = this;
+    const { random, buffer, engine } = this;
     await this.pause(random.below(20));
     const model = new Map(this.model);
     const layer = buffer.freeze();
@@ -139,7 +154,13 @@ class Scenario {
       this.model = new Map(this.durable.model);
       return void this.seen.add('rollback');
     }
-    const writes = [...encodeRows(layer.stateId, kind, layer.tableOf(kind))];
+    const writes = layer.tables
+      .flatMap((table) => [...encodeRows(layer.stateId, table.kind, table)])
+      .map((write) => ({
+        ...write,
+        key: Buffer.from(write.key),
+        ...('value' in write && { value: Buffer.from(write.value) }),
+      }));
     // A failed attempt may have written any of the rows.
     while (random.below(2) === 0)
       await engine.write(

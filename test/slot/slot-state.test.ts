@@ -10,13 +10,14 @@ import type { CommandEntry } from '../../src/slot/model/log-entry.js';
 import { decodeEntry } from '../../src/slot/model/log-entry.js';
 import type { CommandBatch } from '../../src/slot/model/request-body.js';
 import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
+import type { CachePolicy } from '../../src/slot/state/pool/record-cache.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
 import { runs } from '../property-runs.js';
 import { StateHarness } from './state-harness.js';
 import { argv, Model, show } from './tiny-machine.js';
 
 const KEYS = 24;
-const SEEDS = 40;
+const SEEDS = 60;
 const STEPS = 60;
 
 test('replies match the model in any history of entries, checkpoints, evictions, clears and restarts', async () => {
@@ -59,7 +60,15 @@ class Scenario {
     else if (roll < 95) await harness.tasks.runOne();
     else if (roll < 97) await this.restart();
     else await this.compare();
+    if (this.seed % 3 > 0) harness.state.cachedRecords.policy = this.randomPolicy();
     assert.equal(harness.state.keys, this.model.records.size, 'keys');
+  }
+
+  /** A record that is not admitted is packed when it is written, and transient when it is loaded. */
+  private randomPolicy(): CachePolicy {
+    const { random, harness } = this;
+    harness.state.cachedRecords.dropTransients(() => random.below(4) === 0);
+    return { admits: () => random.below(4) === 0, filterBytesMax: this.seed % 3 === 1 ? 1 << 20 : 0 };
   }
 
   private async append(): Promise<void> {

@@ -42,8 +42,8 @@ export interface FrozenReplica {
  * Returns true if the state is larger than one batch, in which case its new pages are written first
  * (`writeNewPages`).
  */
-export function exceedsBatch({ records, pages }: Layer, bytesMax: number): boolean {
-  return records.bytes + pages.bytes > bytesMax;
+export function exceedsBatch({ records, packed, pages }: Layer, bytesMax: number): boolean {
+  return records.bytes + packed.bytes + pages.bytes > bytesMax;
 }
 
 /**

@@ -23,8 +23,10 @@ const CRC16 = Uint16Array.from({ length: 256 }, (_, byte) => {
 export function hash14(key: Buffer): number {
   let from = 0;
   let to = key.length;
-  const open = key.indexOf(OPEN_BRACE);
-  if (open >= 0) {
+  // Keys are usually short, so a loop is faster than a call to `indexOf`.
+  let open = 0;
+  while (open < to && key[open] !== OPEN_BRACE) open++;
+  if (open < to) {
     const close = key.indexOf(CLOSE_BRACE, open + 1);
     // If the first tag is empty, the whole key is hashed and later tags are ignored.
     if (close > open + 1) {

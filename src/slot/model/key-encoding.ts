@@ -109,12 +109,28 @@ export function decodeSortableScore(bytes: Buffer): number {
 const SCORE_SCRATCH = Buffer.alloc(8);
 
 export function recordKey(stateId: number, hashes: KeyHashes, key: Buffer): Buffer {
-  const out = Buffer.allocUnsafe(12 + key.length + countZeros(key));
+  return writeRecordKey(Buffer.allocUnsafe(12 + key.length + countZeros(key)), stateId, hashes, key);
+}
+
+/** Like `recordKey`, but usually without an allocation. The result is valid until the next call. */
+export function borrowRecordKey(stateId: number, hashes: KeyHashes, key: Buffer): Buffer {
+  const length = 12 + key.length + countZeros(key);
+  return writeRecordKey(RECORD_KEY_SCRATCH[length] ?? Buffer.allocUnsafe(length), stateId, hashes, key);
+}
+
+const RECORD_KEY_SCRATCH = Array.from({ length: 97 }, (_, length) => Buffer.alloc(length));
+
+function writeRecordKey(out: Buffer, stateId: number, hashes: KeyHashes, key: Buffer): Buffer {
   out.writeUInt32BE(stateId, 0);
   out.writeUInt16BE(hashes.hash14, 4);
   out.writeUInt32BE(hashes.hash32, 6);
   escapeInto(out, 10, key);
   return out;
+}
+
+/** Returns the `hashPosition` of the record whose engine key starts at `at`. */
+export function rankOfRecordKey(bytes: Buffer, at: number): number {
+  return ((bytes[at + 4]! << 8) | bytes[at + 5]!) * 4294967296 + bytes.readUInt32BE(at + 6);
 }
 
 /** Returns a record's engine key without the state id. */

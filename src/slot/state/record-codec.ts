@@ -32,6 +32,7 @@ import {
 } from './values/body-codec.js';
 
 const VERSION = 1;
+const STRING = KINDS_BY_CODE.indexOf('string');
 /** This type exists only on disk. Everywhere else a long string has the kind `string`. */
 const LONG_STRING = 6;
 
@@ -48,17 +49,16 @@ export interface StateMeta {
 export function encodeRecord(record: CompactRecord): Buffer {
   if (typeof record === 'string') return encodeText(record, undefined);
   if (record.kind === 'text') return encodeText(record.text, record.expireAtMs);
+  if (record.kind === 'string' && Buffer.isBuffer(record.value))
+    return encodeText(record.value, record.expireAtMs);
   const hasExpiry = record.expireAtMs !== undefined;
-  const shortValue = record.kind === 'string' && Buffer.isBuffer(record.value) ? record.value : undefined;
-  const isLong = record.kind === 'string' && shortValue === undefined;
-  const out = new ByteWriter(shortValue && shortValue.length + 12);
+  const out = new ByteWriter();
   out
     .u8(VERSION)
-    .u8(isLong ? LONG_STRING : KINDS_BY_CODE.indexOf(record.kind))
+    .u8(record.kind === 'string' ? LONG_STRING : KINDS_BY_CODE.indexOf(record.kind))
     .u8(hasExpiry ? 1 : 0);
   if (record.expireAtMs !== undefined) out.u64(record.expireAtMs);
-  if (shortValue !== undefined) out.raw(shortValue);
-  else if (record.kind === 'string') encodeLongString(out, record.value as LongString);
+  if (record.kind === 'string') encodeLongString(out, record.value as LongString);
   else {
     if ('head' in record) out.latin1(record.head);
     if ('bytes' in record) encodeBytes(out, record.bytes);
@@ -67,17 +67,18 @@ export function encodeRecord(record: CompactRecord): Buffer {
   return out.finish();
 }
 
-function encodeText(text: string, expireAtMs: number | undefined): Buffer {
+function encodeText(text: string | Buffer, expireAtMs: number | undefined): Buffer {
   const headerBytes = expireAtMs === undefined ? 3 : 11;
   const out = allocateShortLived(headerBytes + text.length);
   out[0] = VERSION;
-  out[1] = KINDS_BY_CODE.indexOf('string');
+  out[1] = STRING;
   out[2] = expireAtMs === undefined ? 0 : 1;
   if (expireAtMs !== undefined) {
     out.writeUInt32BE(Math.floor(expireAtMs / 4294967296), 3);
     out.writeUInt32BE(expireAtMs % 4294967296, 7);
   }
-  out.write(text, headerBytes, 'latin1');
+  if (typeof text === 'string') out.write(text, headerBytes, 'latin1');
+  else out.set(text, headerBytes);
   return out;
 }
 

@@ -9,7 +9,8 @@
  * keys of the slot start with `stateId`, and a *state pointer* in the engine says which id is current.
  *
  * Invariants:
- * - `cachedRecords` holds every key whose current version is not in the engine. Those records are never evicted.
+ * - The current version of a key is its cached record, or else its packed record in the write buffer, or else its row
+ *   in the engine. A cached record that is in neither of the other places is never evicted.
  * - `keys`, `expiry` and the cached records change together, and never while a handler is running (see
  *   `slot/state/view.ts`).
  * - Clearing the state switches to a new `stateId` in memory immediately. The next checkpoint switches the
@@ -20,7 +21,7 @@ import { type Engine, NOT_READY, type ReadOptions } from '../../storage/engine/e
 import { getNow } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
-import { recordKey, toKeyName } from '../model/key-encoding.js';
+import { borrowKey, borrowRecordKey, recordKey, toKeyName } from '../model/key-encoding.js';
 import type { Interval } from '../model/position.js';
 import type { KeyRecord } from '../model/txn.js';
 import { BODY_LIMITS, type BodyLimits, lastPageOf } from '../model/value-body.js';
@@ -42,8 +43,9 @@ import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
 import type { InlinePageLoader } from './pool/restarts.js';
-import { decodeRecord, isStringHead } from './record-codec.js';
+import { decodeRecord, encodeRecord, isStringHead } from './record-codec.js';
 import { ScanIndex } from './scan/scan-index.js';
+import type { TxnWrites } from './txn-writes.js';
 import type { AccessHistory } from './usage/access-history.js';
 import type { SlotUsage } from './usage/slot-usage.js';
 import { Watches } from './watches.js';
@@ -186,33 +188,72 @@ export class SlotState {
 
   /** Like `find`, for a caller that needs only the record's type and expiry, or is about to replace it. */
   findHead(name: string): CachedRecord | 'absent' | undefined {
-    const cached = this.cachedRecords.get(name);
-    if (cached === undefined) return this.cachedRecords.isKnownAbsent(name) ? 'absent' : undefined;
+    const cached = this.lookUp(name);
+    if (typeof cached !== 'object') return cached;
     cached.wasRecentlyUsed = true;
     return cached.record === undefined ? 'absent' : cached;
   }
 
+  /** Like `findHead`, but does not count as a use, and returns the tombstone of a deleted key if it is cached. */
+  lookUp(name: string): CachedRecord | 'absent' | undefined {
+    const cached = this.cachedRecords.get(name);
+    if (cached !== undefined) return cached;
+    if (this.cachedRecords.isKnownAbsent(name)) return 'absent';
+    return this.buffer.hasPacked ? this.unpack(name) : undefined;
+  }
+
+  /** Caches the packed record of a key, if there is one. */
+  private unpack(name: string): CachedRecord | undefined {
+    const key = this.engineKeyOf(borrowKey(name));
+    for (const layer of this.buffer.layers().toReversed()) {
+      const { packed } = layer;
+      const address = packed.find(key);
+      if (address === undefined) continue;
+      const value = packed.copyValue(address);
+      const cached = this.order.createRecord(name, value && toCompactRecord(decodeRecord(value)));
+      // A layer has room for only one packed version, so a key of the active one must be admitted.
+      if (layer === this.buffer.active) this.cachedRecords.put(cached, undefined);
+      else this.cachedRecords.putLoaded(cached, undefined);
+      this.inlineLoader?.trimLater();
+      return cached;
+    }
+    return undefined;
+  }
+
+  /** The result is valid until the next call. */
+  private engineKeyOf(key: Buffer): Buffer {
+    return borrowRecordKey(this.stateId, this.order.hashesOf(key), key);
+  }
+
+  /** Commits a change to a key; an undefined `record` deletes it. It must be known whether the key exists (see `find`). */
+  publish(name: string, record: KeyRecord | undefined): void {
+    this.change(name, record, NO_NAMES);
+    this.cachedRecords.endWrites();
+  }
+
   /**
-   * Commits a change to a key; an undefined `record` deletes it. It must be known whether the key exists (see
-   * `find`). The pages of the key's previous value are released for garbage collection, unless their
-   * generation is in `liveGenerations` because a key written by the same transaction still refers to it, as
-   * after RENAME.
+   * Like `publish`, for the changes of a transaction. The pages of a key's previous value are released for garbage
+   * collection, unless their generation is in `liveGenerations` because another written key refers to it, as after
+   * RENAME.
    */
-  publish(
-    name: string,
-    record: KeyRecord | undefined,
-    liveGenerations: ReadonlySet<string> = NO_NAMES,
-  ): void {
-    const previous = this.cachedRecords.get(name);
-    if (previous === undefined && !this.cachedRecords.isKnownAbsent(name))
-      invariant(false, 'wrote a key whose record has not been loaded', { name });
+  publishAll(writes: TxnWrites, liveGenerations: ReadonlySet<string>, touchesWatches: boolean): void {
+    writes.forEach((record, name) => {
+      this.change(name, record, liveGenerations);
+      if (touchesWatches && this.watches.isInUse) this.watches.touch(name);
+    });
+    this.cachedRecords.endWrites();
+  }
+
+  private change(name: string, record: KeyRecord | undefined, liveGenerations: ReadonlySet<string>): void {
+    const found = this.lookUp(name);
+    if (found === undefined) invariant(false, 'wrote a key whose record has not been loaded', { name });
+    const previous = found === 'absent' ? undefined : found;
     if (previous?.record === undefined && record === undefined) return;
     if (this.watches.trackedKeys.isInUse) this.watches.trackedKeys.invalidate(name);
     const paged = pagedValueOf(previous?.record);
     if (paged && !liveGenerations.has(paged.generation.name))
       this.pages.retire(paged.generation, lastPageOf(paged), paged.bytes);
-    const compact = record && toCompactRecord(record);
-    const cached = this.order.createRecord(previous?.name ?? name, compact, previous);
+    const cached = this.write(name, record, previous);
     this.keys += (record === undefined ? 0 : 1) - (previous?.record === undefined ? 0 : 1);
     this.longestLived.onKeyChanged(cached.name, record);
     const dueMs = nextExpiryOf(record);
@@ -220,9 +261,6 @@ export class SlotState {
       this.usesExpiry = true;
       this.expiry.add({ expireAtMs: dueMs, name });
     }
-    this.cachedRecords.put(cached, previous);
-    cached.epoch = this.buffer.epoch;
-    this.buffer.active.records.put(cached);
     this.buffer.moveExpiry(cached.name, nextExpiryOf(previous?.record), dueMs);
     if (this.scanIndex.bytes > 0) this.scanIndex.onKeyChanged(cached, previous);
     this.ownership.splitKeyCounter?.onKeyChanged(previous, cached);
@@ -230,6 +268,25 @@ export class SlotState {
     if (record === undefined) this.accesses?.onDeleted(name);
     else this.accesses?.onWritten(name, previous?.record === undefined);
     this.order.writeSampler?.observe(name);
+  }
+
+  private write(
+    name: string,
+    record: KeyRecord | undefined,
+    previous: CachedRecord | undefined,
+  ): CachedRecord {
+    const { cachedRecords, buffer, order } = this;
+    if (!cachedRecords.admits(name, previous)) {
+      const uncached = order.createRecord(name, record, previous);
+      buffer.active.packed.add(this.engineKeyOf(borrowKey(name)), record && encodeRecord(record));
+      cachedRecords.onBypassed(uncached, previous);
+      return uncached;
+    }
+    const cached = order.createRecord(previous?.name ?? name, record && toCompactRecord(record), previous);
+    cachedRecords.put(cached, previous);
+    cached.epoch = buffer.epoch;
+    buffer.active.records.put(cached);
+    return cached;
   }
 
   publishInternal(changes: InternalChanges): void {
@@ -256,8 +313,8 @@ export class SlotState {
    */
   classifyExpiry = ({ name, expireAtMs }: ExpiryEntry): ExpiryStatus => {
     if (this.locks.isHeld(name)) return 'stale';
-    const cached = this.cachedRecords.get(name);
-    if (cached === undefined) return this.cachedRecords.isKnownAbsent(name) ? 'stale' : 'unknown';
+    const cached = this.lookUp(name);
+    if (typeof cached !== 'object') return cached === 'absent' ? 'stale' : 'unknown';
     return nextExpiryOf(cached.record) === expireAtMs ? 'due' : 'stale';
   };
 
@@ -270,10 +327,9 @@ export class SlotState {
   /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
   async loadUncached(keys: readonly Buffer[], names: readonly string[], isBlind = false): Promise<void> {
     const forOverwrite = this.mayOmitValue(isBlind);
-    const { stateId } = this;
     const isCurrent = this.buffer.guard();
     const values = await this.engine.getMany(
-      keys.map((key) => recordKey(stateId, this.order.hashesOf(key), key)),
+      keys.map((key) => recordKey(this.stateId, this.order.hashesOf(key), key)),
       { forOverwrite },
     );
     // If a checkpoint completed or the state was replaced during the read, the result may be older than a
@@ -287,9 +343,7 @@ export class SlotState {
   /** Loads an uncached record synchronously (`Engine.getNow`). Returns false if the engine declines. */
   loadNow(key: Buffer, name: string, isBlind = false): boolean {
     const forOverwrite = this.mayOmitValue(isBlind);
-    const value = getNow(this.engine, recordKey(this.stateId, this.order.hashesOf(key), key), {
-      forOverwrite,
-    });
+    const value = getNow(this.engine, this.engineKeyOf(key), { forOverwrite });
     if (value === NOT_READY) return false;
     this.cacheLoaded(name, value, forOverwrite);
     return true;
@@ -318,14 +372,11 @@ export class SlotState {
   thaw(): void {
     const layer = this.buffer.thaw();
     this.pages.onWritten(layer);
-    if (layer.stateId !== this.stateId) return;
-    const { cachedRecords } = this;
-    for (const written of layer.records) {
-      cachedRecords.onClean(written);
-      // A tombstone is unnecessary while the cache is complete.
-      if (written.record === undefined && this.isFullyCached && cachedRecords.get(written.name) === written)
-        cachedRecords.drop(written);
-    }
+    if (layer.stateId !== this.stateId || !this.isFullyCached) return;
+    // A tombstone is unnecessary while the cache is complete.
+    for (const written of layer.records)
+      if (written.record === undefined && this.cachedRecords.get(written.name) === written)
+        this.cachedRecords.drop(written);
   }
 
   /**
@@ -380,14 +431,12 @@ export class SlotState {
   }
 
   private cacheLoaded(name: string, value: Buffer | undefined, forOverwrite: boolean): void {
-    const previous = this.cachedRecords.get(name);
-    if (previous !== undefined && (forOverwrite || !previous.lacksValue)) return;
-    if (value === undefined && this.isFullyCached) return;
+    const previous = this.lookUp(name);
+    if (previous === 'absent' || (previous !== undefined && (forOverwrite || !previous.lacksValue))) return;
     const record = value && decodeRecord(value);
     const cached = this.order.createRecord(name, record && toCompactRecord(record));
     cached.lacksValue = forOverwrite && value !== undefined && isStringHead(value);
-    this.cachedRecords.put(cached, previous);
-    this.cachedRecords.onClean(cached);
+    this.cachedRecords.putLoaded(cached, previous);
   }
 }
 

@@ -348,23 +348,21 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
         for (const name of writes.asMap().keys()) this.state.watches.touch(name);
     }
     const liveGenerations = this.referencedGenerations();
-    this.writes.forEach((record, name) => {
-      this.state.publish(name, record, liveGenerations);
-      if (touchesWatches && this.state.watches.isInUse) this.state.watches.touch(name);
-    });
+    this.state.publishAll(this.writes, liveGenerations, touchesWatches);
     if (this.pageWrites !== undefined) this.publishPages(this.pageWrites, liveGenerations);
     if (this.internalWrites !== undefined) this.publishInternals(this.internalWrites.asMap());
     this.generationCounter.allocated += this.generationsAllocated;
   }
 
   private publishInternals(internalWrites: InternalChanges): void {
-    const { internal, locks, cachedRecords, expiry, ownership } = this.state;
+    const { internal, locks, expiry, ownership } = this.state;
     this.state.publishInternal(internalWrites);
     ownership.applyChanges(internalWrites, internal);
     // Active expiry skips locked keys, so each key whose lock was just released is added to the expiry index
     // again. Its record is in memory.
     for (const name of locks.applyChanges(internalWrites)) {
-      const expireAtMs = nextExpiryOf(cachedRecords.get(name)?.record);
+      const cached = this.state.lookUp(name);
+      const expireAtMs = typeof cached === 'object' ? nextExpiryOf(cached.record) : undefined;
       if (expireAtMs !== undefined) expiry.add({ expireAtMs, name });
     }
   }

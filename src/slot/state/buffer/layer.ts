@@ -6,6 +6,7 @@
 import type { EngineWrite } from '../../../storage/engine/engine.js';
 import { SortedSet } from '../../../util/sorted-set.js';
 import { ExpiryTable } from './expiry-table.js';
+import { PackedRecords } from './packed-records.js';
 import { INTERNAL, PAGES, POSTINGS, RECLAIMS, RECORDS, type RowKind, type RowTable } from './row-kinds.js';
 
 class Memtable<Row extends object> extends SortedSet<Row> {
@@ -30,13 +31,16 @@ class Memtable<Row extends object> extends SortedSet<Row> {
 
 export class Layer {
   readonly records = new Memtable(RECORDS);
+  /** If a key is in both tables of records, this one has its older version. */
+  readonly packed = new PackedRecords();
   readonly pages = new Memtable(PAGES);
   readonly expiries = new ExpiryTable();
   readonly postings = new Memtable(POSTINGS);
   readonly reclaims = new Memtable(RECLAIMS);
   readonly internal = new Memtable(INTERNAL);
-  /** In the order of their engine keys. */
-  readonly tables: readonly RowTable<object>[] = [
+  /** In the order in which they are written. */
+  readonly tables: readonly RowTable<unknown>[] = [
+    this.packed,
     this.records,
     this.pages,
     this.expiries,
@@ -61,8 +65,8 @@ export class Layer {
     return this.abandonedStateIds.length === 0 && this.tables.every(({ size }) => size === 0);
   }
 
-  tableOf<Row extends object>(kind: RowKind<Row>): RowTable<Row> {
-    return this.tables.find((table) => table.kind === kind) as RowTable<Row>;
+  tableOf<Row extends object>(kind: RowKind<Row>): RowTable<Row> & { put(row: Row): unknown } {
+    return this.tables.find((table) => table.kind === kind) as Memtable<Row>;
   }
 }
 

@@ -6,7 +6,7 @@ import type { Engine, EngineRange, EngineRow } from '../../../storage/engine/eng
 import { type KeyedItem, overlay } from '../../../storage/engine/rows.js';
 import { invariant } from '../../../util/assert.js';
 import type { Layer } from './layer.js';
-import type { RowKind } from './row-kinds.js';
+import { RECORDS, type RowKind, type RowTable } from './row-kinds.js';
 import type { BufferView } from './write-buffer.js';
 
 export interface RowSource {
@@ -21,7 +21,7 @@ export interface RowReader<Row, Item> {
   buffered(row: Row, key: Buffer): Item;
 }
 
-/** The limits apply separately to the engine and to each layer, and deletions count too. */
+/** The limits apply separately to the engine and to each table of a layer, and deletions count too. */
 export interface BatchRange extends EngineRange {
   readonly count: number;
   readonly bytesMax?: number;
@@ -82,17 +82,28 @@ class MergedBatch<Row extends object, Item> {
   }
 
   addLayer(layer: Layer): void {
-    const { kind, buffered } = this.reader;
+    const { kind, stored, buffered } = this.reader;
+    const { stateId, packed } = layer;
+    if (kind === (RECORDS as RowKind<object>))
+      this.addTable(stateId, packed, (address, key) => stored(Buffer.from(key), packed.copyValue(address)!));
+    this.addTable(stateId, layer.tableOf(kind), buffered);
+  }
+
+  private addTable<Buffered>(
+    stateId: number,
+    table: RowTable<Buffered>,
+    toItem: (row: Buffered, key: Buffer) => Item,
+  ): void {
+    const { kind } = table;
     const { from, to, isBackwards } = this.range;
-    const { stateId } = layer;
     invariant(from.readUInt32BE() === stateId, 'merged read of another state', { stateId });
-    const isBefore = (row: Row): boolean => kind.key(stateId, row).compare(isBackwards ? to : from) < 0;
+    const isBefore = (row: Buffered): boolean => kind.key(stateId, row).compare(isBackwards ? to : from) < 0;
     const changes: KeyedItem<Item | undefined>[] = [];
     let bytes = 0;
-    for (const row of layer.tableOf(kind).seek(isBefore, isBackwards)) {
+    for (const row of table.seek(isBefore, isBackwards)) {
       const key = kind.key(stateId, row);
       if (!this.covers(key) || this.endsAt(key, changes.length, bytes)) break;
-      changes.push([key, kind.isDeleted(row) ? undefined : buffered(row, key)]);
+      changes.push([key, kind.isDeleted(row) ? undefined : toItem(row, key)]);
       bytes += kind.bytes(row);
     }
     while (this.rows.length > 0 && !this.covers(this.rows.at(-1)![0])) this.rows.pop();
@@ -102,7 +113,7 @@ class MergedBatch<Row extends object, Item> {
   /** Ends the batch before `key` if its source has reached a limit. A source's first row always fits. */
   private endsAt(key: Buffer, count: number, bytes: number): boolean {
     const isFull = count > 0 && (count >= this.range.count || bytes >= (this.range.bytesMax ?? Infinity));
-    if (isFull) this.next = key;
+    if (isFull) this.next = Buffer.from(key);
     return isFull;
   }
 

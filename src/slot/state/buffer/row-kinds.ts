@@ -28,7 +28,6 @@ export interface RowTable<Row> extends Iterable<Row> {
   readonly kind: RowKind<Row>;
   readonly size: number;
   readonly bytes: number;
-  put(row: Row): unknown;
   seek(isBefore: (row: Row) => boolean, isBackwards?: boolean): Iterable<Row>;
   copyFrom(other: Iterable<Row>): void;
 }

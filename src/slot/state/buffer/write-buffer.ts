@@ -48,6 +48,10 @@ export class WriteBuffer implements BufferView {
     return this.frozen?.stateId === active.stateId ? [this.frozen, active] : [active];
   }
 
+  get hasPacked(): boolean {
+    return this.active.packed.size > 0 || (this.frozen !== undefined && this.frozen.packed.size > 0);
+  }
+
   guard(): () => boolean {
     const { releases } = this;
     return () => releases === this.releases;
@@ -62,7 +66,7 @@ export class WriteBuffer implements BufferView {
   /** Returns a view that ignores later changes. It needs no snapshot of the engine, and need not be closed. */
   snapshot(): BufferSnapshot {
     const copy = new Layer(this.active.stateId);
-    for (const table of this.active.tables) copy.tableOf(table.kind).copyFrom(table);
+    for (const [at, table] of this.active.tables.entries()) copy.tables[at]!.copyFrom(table);
     this.epoch++;
     return { layers: () => this.layers(copy), guard: () => this.guard(), isValid: this.guardPointInTime() };
   }
@@ -95,6 +99,7 @@ export class WriteBuffer implements BufferView {
     this.frozen = undefined;
     this.writtenEpoch = this.frozenEpoch;
     if (!frozen.isEmpty) this.releases++;
+    frozen.packed.release();
     return frozen;
   }
 

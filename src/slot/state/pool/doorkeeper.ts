@@ -6,7 +6,7 @@
  *
  * Recent misses are remembered as fingerprints in a table of fixed size, in which new ones overwrite old ones.
  */
-import { hashName } from './key-filter.js';
+import { hashName } from './name-hash.js';
 
 /** The table has one entry for each this many bytes of the pool, which is about one for each cached key. */
 const POOL_BYTES_PER_ENTRY = 1024;

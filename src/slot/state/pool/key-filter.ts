@@ -1,16 +1,18 @@
 /**
- * A Bloom filter of the keys that a slot has evicted from the buffer pool. A key that is neither cached nor in
+ * A Bloom filter of a slot's keys that are not in the buffer pool. A key that is neither cached nor in
  * the filter does not exist, so inserting a new key needs no read from the storage engine.
  *
  * The filter grows by adding stages, each larger than the last (a scalable Bloom filter). A key sets eight bits
  * within one 32-byte block of a stage, so a lookup costs one cache miss per stage.
  */
+import { hashName, mix } from './name-hash.js';
+
 const BLOCK_WORDS = 8;
 const BLOCK_BYTES = 4 * BLOCK_WORDS;
 /** This gives a false positive rate of about 0.5% per stage. */
 const BITS_PER_KEY = 12;
 const FIRST_STAGE_BYTES = 32 * 1024;
-const GROWTH = 3;
+const GROWTH = 6;
 /** Odd multipliers that derive the bit of each word from one hash. */
 const SALTS = Int32Array.from({ length: BLOCK_WORDS }, (_, word) => mix(word + 1) | 1);
 
@@ -56,28 +58,6 @@ export class KeyFilter {
     this.room = Math.floor((8 * stage.byteLength) / BITS_PER_KEY);
     return true;
   }
-}
-
-const HASHES = new Int32Array(2);
-
-/** Returns two independent hashes of a key name, in an array that the next call overwrites. */
-export function hashName(name: string): Int32Array {
-  let first = 0x811c9dc5 | 0;
-  let second = name.length;
-  for (let at = 0; at < name.length; at++) {
-    const byte = name.charCodeAt(at);
-    first = Math.imul(first ^ byte, 0x01000193);
-    second = Math.imul(second + byte, 0x2c1b3c6d) ^ (second >>> 15);
-  }
-  HASHES[0] = mix(first);
-  HASHES[1] = mix(second);
-  return HASHES;
-}
-
-function mix(value: number): number {
-  const once = Math.imul(value ^ (value >>> 16), 0x7feb352d);
-  const twice = Math.imul(once ^ (once >>> 15), 0x846ca68b);
-  return twice ^ (twice >>> 16);
 }
 
 function blockOf(stage: Int32Array, hash: number): number {

@@ -172,10 +172,14 @@ export class Loader implements InlinePageLoader {
     const needs = this.findMissing(keys, false);
     stats.keysFaulted += stats.recordsLoadedInline - recordsLoadedInline;
     if (needs === undefined || needs.length === keys.length) return needs;
-    // Unless they are pinned too, transient records are dropped during the load, and each causes another fault.
-    for (const key of keys)
-      if (this.state.cachedRecords.get(toKeyName(key))?.isTransient) needs.push({ kind: 'record', key });
+    for (const key of keys) if (this.needsPin(toKeyName(key))) needs.push({ kind: 'record', key });
     return needs;
+  }
+
+  /** Returns true if the record is cached, but may be dropped at the next opportunity and cause another fault. */
+  private needsPin(name: string): boolean {
+    const cached = this.state.cachedRecords.get(name);
+    return cached !== undefined && (cached.isTransient || !cached.wasRecentlyUsed);
   }
 
   /**
@@ -201,8 +205,7 @@ export class Loader implements InlinePageLoader {
       if (!isAvailable) {
         needs ??= [];
         needs.push({ kind: 'record', key, forOverwrite });
-      } else if (owner !== undefined && this.state.cachedRecords.get(name)?.isTransient)
-        this.pins.pin(owner, name);
+      } else if (owner !== undefined && this.needsPin(name)) this.pins.pin(owner, name);
     }
     return needs;
   }
@@ -247,7 +250,7 @@ export class Loader implements InlinePageLoader {
   }
 
   /** Data that was read inline may be unpinned, so nothing may be evicted before the command has run. */
-  private trimLater(): void {
+  trimLater(): void {
     if (this.isTrimDeferred || ++this.inlineLoads % INLINE_LOADS_PER_TRIM !== 0) return;
     this.isTrimDeferred = true;
     this.deps.env.defer(() => {

@@ -2,13 +2,15 @@
  * The cached records of one slot, by key name, and their eviction.
  *
  * Records are evicted with the clock algorithm. A record that the admission policy has rejected is *transient*:
- * it is dropped as soon as it is clean and no command is waiting for it.
+ * it is dropped as soon as no command is waiting for it, and its next version is written past the cache.
  *
  * Invariant: while there is a `filter`, it contains every existing key that is not cached. A state that starts
  * empty has one, until it outgrows its share of the pool.
  */
+
 import { type CachedRecord, cachedBytes } from './cached-record.js';
 import { KeyFilter } from './key-filter.js';
+import { NameTable } from './name-table.js';
 
 /** The decisions that depend on the rest of the node's buffer pool. */
 export interface CachePolicy {
@@ -20,14 +22,11 @@ export interface CachePolicy {
 const ADMIT_ALL: CachePolicy = { admits: () => true, filterBytesMax: 0 };
 /** Transient records are dropped in groups of at least this size. */
 const TRANSIENT_GROUP = 64;
-const INSERTIONS_PER_HAND_STEP = 1024;
 
 export class RecordCache {
   policy = ADMIT_ALL;
-  private readonly records = new Map<string, CachedRecord>();
-  /** The hand of the clock. A map iterator also visits the entries that are added later. */
-  private hand: Iterator<CachedRecord> | undefined;
-  private insertions = 0;
+  private records = new NameTable<CachedRecord>();
+  private readonly bypassed: string[] = [];
   private transients: CachedRecord[] = [];
   private dropTransientsAt = TRANSIENT_GROUP;
   private filter: KeyFilter | undefined;
@@ -56,7 +55,7 @@ export class RecordCache {
   }
 
   has(name: string): boolean {
-    return this.records.has(name);
+    return this.records.get(name) !== undefined;
   }
 
   values(): Iterable<CachedRecord> {
@@ -68,26 +67,37 @@ export class RecordCache {
     return this.filter !== undefined && !this.filter.mayContain(name);
   }
 
+  /** Returns true if a new version of the key should stay cached. `previous` is its cached version. */
+  admits(name: string, previous: CachedRecord | undefined): boolean {
+    // Loading a key in order to change it is one use.
+    return previous === undefined ? this.policy.admits(name) : !previous.isTransient;
+  }
+
   /** Caches the newest version of a key. `previous` is the cached version that it replaces. */
   put(cached: CachedRecord, previous: CachedRecord | undefined): void {
-    this.records.set(cached.name, cached);
+    this.records.set(cached);
     this.recordBytes += cachedBytes(cached);
-    if (previous === undefined) {
-      cached.isTransient = !this.policy.admits(cached.name);
-      // Until it is advanced, an iterator keeps alive every backing table that the map has discarded, and the
-      // records in them (`util/churn-map.ts`). Transient records come and go without any eviction pass.
-      if (++this.insertions % INSERTIONS_PER_HAND_STEP === 0) this.hand?.next();
-      return;
-    }
+    if (previous === undefined) return;
     this.recordBytes -= cachedBytes(previous);
-    // Loading a key in order to change it is one use, but changing it twice is not.
-    cached.isTransient = previous.isTransient && previous.epoch === 0;
     cached.wasRecentlyUsed = previous.wasRecentlyUsed;
   }
 
-  /** Called when a record has been loaded from the engine or written to it. */
-  onClean(cached: CachedRecord): void {
+  /** Like `put`, for a record that can be loaded again. It is transient unless it is admitted. */
+  putLoaded(cached: CachedRecord, previous: CachedRecord | undefined): void {
+    this.put(cached, previous);
+    cached.isTransient = !this.admits(cached.name, previous);
     if (cached.isTransient) this.transients.push(cached);
+  }
+
+  /** Called when a key has been written without being cached. `endWrites` must follow before it is looked up. */
+  onBypassed({ name, record }: CachedRecord, previous: CachedRecord | undefined): void {
+    if (previous !== undefined) this.remove(previous);
+    if (record !== undefined && this.filter !== undefined) this.bypassed.push(name);
+  }
+
+  /** Updates the filter. Doing so between the writes of a transaction could make a key that it found absent unknown. */
+  endWrites(): void {
+    while (this.bypassed.length > 0) this.addToFilter(this.bypassed.pop()!);
   }
 
   /** Called when pins have been released. Pinned records postpone the next drop, so this brings it forward. */
@@ -118,20 +128,22 @@ export class RecordCache {
 
   /** Advances the clock's hand, and returns the record that it passes. The cache must not be empty. */
   advanceHand(): CachedRecord {
-    for (;;) {
-      this.hand ??= this.records.values();
-      const next = this.hand.next();
-      if (!next.done) return next.value;
-      this.hand = undefined;
-    }
+    return this.records.advanceHand();
   }
 
-  /** Removes a record whose current version is in the engine. */
+  /** Removes a record that can be loaded again. */
   drop(cached: CachedRecord): void {
+    this.remove(cached);
+    if (cached.record !== undefined) this.addToFilter(cached.name);
+  }
+
+  private remove(cached: CachedRecord): void {
     this.records.delete(cached.name);
     this.recordBytes -= cachedBytes(cached);
-    if (cached.record === undefined || this.filter === undefined) return;
-    if (!this.filter.add(cached.name, this.policy.filterBytesMax)) this.filter = undefined;
+  }
+
+  private addToFilter(name: string): void {
+    if (this.filter?.add(name, this.policy.filterBytesMax) === false) this.filter = undefined;
   }
 
   /** Drops the filter if the slot's share of the pool has become too small for it. */
@@ -142,8 +154,7 @@ export class RecordCache {
 
   /** Forgets all records. `isEmptyState` says that no key exists. */
   reset(isEmptyState: boolean): void {
-    this.records.clear();
-    this.hand = undefined;
+    this.records = new NameTable();
     this.transients = [];
     this.dropTransientsAt = TRANSIENT_GROUP;
     this.recordBytes = 0;

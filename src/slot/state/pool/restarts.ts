@@ -41,6 +41,8 @@ const MS_PER_WORK = 0.0005;
 const UNANNOUNCED_MS_MAX = 50;
 
 export interface InlinePageLoader {
+  /** Called when something has entered the pool in the middle of a command. */
+  trimLater(): void;
   /**
    * Reads the first of these pages synchronously, as far as that is better than a page fault, and returns their
    * number. `misses` counts all pages that the attempt has missed, including these.
