@@ -35,6 +35,9 @@ export function bytesOfTerm(
   return bytes;
 }
 
+/** Replaces an evicted entry, whose data would otherwise stay in memory until the array is compacted. */
+const EVICTED: Entry = { index: 0, term: 0, kind: 'command', data: Buffer.alloc(0) };
+
 export class EntryCache {
   /** Index of the first cached entry, or of the next entry to be pushed if the cache is empty. */
   first: Index;
@@ -83,7 +86,7 @@ export class EntryCache {
     const entry = this.entries[this.evictedCount];
     invariant(entry !== undefined, 'entry cache: cannot evict from an empty cache');
     this.bytes -= entryBytes(entry);
-    this.evictedCount++;
+    this.entries[this.evictedCount++] = EVICTED;
     this.first++;
     if (this.evictedCount < 64 || this.evictedCount * 2 < this.entries.length) return;
     this.entries = this.entries.slice(this.evictedCount);

@@ -369,10 +369,10 @@ export class RaftLog {
       this.pendingConfigurations.pop();
   }
 
-  private trimCache(): void {
+  /** Evicts applied entries. They are cached only for the sake of other members. */
+  trimCache(bytesMax = this.settings.memoryBytesMax): void {
     const evictableIndex = Math.min(this.appliedIndex, this.savedIndex);
-    const { memoryBytesMax } = this.settings;
-    while (this.cache.bytes > memoryBytesMax && this.cache.first <= evictableIndex) this.cache.dropFirst();
+    while (this.cache.bytes > bytesMax && this.cache.first <= evictableIndex) this.cache.dropFirst();
   }
 
   private recoverCache(start: RecoveredLog): EntryCache {

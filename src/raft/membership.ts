@@ -58,6 +58,10 @@ export function singleVoterConfiguration(id: MemberId): Configuration {
   return { ...emptyConfiguration, voters: [id] };
 }
 
+export function hasOneMember({ voters, votersOutgoing, learners }: Configuration): boolean {
+  return voters.length + votersOutgoing.length + learners.length === 1;
+}
+
 export function isJoint(configuration: Configuration): boolean {
   return configuration.votersOutgoing.length > 0;
 }

@@ -18,7 +18,7 @@ import { Candidate } from './candidate.js';
 import { Follower } from './follower.js';
 import { HardStateTracker } from './hard-state-tracker.js';
 import { type ConfigurationResult, Leader } from './leader.js';
-import { applyConfigurationEntry, membersOf } from './membership.js';
+import { applyConfigurationEntry, hasOneMember, membersOf } from './membership.js';
 import {
   type Entry,
   type Index,
@@ -245,6 +245,7 @@ export class Raft implements RaftCore {
       changed = true;
     }
     state.log.appliedTo(index);
+    if (hasOneMember(state.configuration)) state.log.trimCache(0);
     if (this.role.kind !== 'leader') return;
     if (changed) this.role.onConfigurationApplied();
     this.role.maybeLeaveJoint();

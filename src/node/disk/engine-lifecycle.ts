@@ -8,6 +8,7 @@
  * (`node/disk/engine-repair.ts`).
  */
 
+import { setFlagsFromString } from 'node:v8';
 import { writeFileSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -37,6 +38,7 @@ export interface NodeDisk {
 
 /** If this file exists, the next startup verifies every table file. */
 const SUSPECT_FILE = 'engine.suspect';
+const THREAD_SEMI_SPACE_MIB = 1;
 
 /**
  * Makes the next startup verify every table file. Called when engine corruption stops the process. The marker
@@ -66,7 +68,7 @@ export function createEngineOpener(
   };
   const open = (owner: ValueLogOwner, isSuspect: boolean): Promise<Engine> => {
     const workerData: StorageThreadData = { dataDir, options, valueLog: owner.settings, isSuspect };
-    const thread = new Worker(new URL('./storage-thread.js', import.meta.url), { workerData });
+    const thread = startThread(workerData);
     return openThreadedEngine(thread, { ...owner, env, files, layout: ROW_LAYOUT, path, scrubTables, fatal });
   };
   let priorityLowered: Promise<void> | undefined;
@@ -95,6 +97,13 @@ export function createEngineOpener(
       return open(owner, false);
     },
   };
+}
+
+/** The thread has few live objects. V8's flags for the node's own heap would override `resourceLimits`. */
+function startThread(workerData: StorageThreadData): Worker {
+  setFlagsFromString(`--max-semi-space-size=${THREAD_SEMI_SPACE_MIB}`);
+  setFlagsFromString('--initial-old-space-size=0');
+  return new Worker(new URL('./storage-thread.js', import.meta.url), { workerData });
 }
 
 async function scrub({ log }: Env, path: string, tables: readonly string[], job: Job): Promise<void> {

@@ -9,8 +9,13 @@ import { hashName, mix } from './name-hash.js';
 
 const BLOCK_WORDS = 8;
 const BLOCK_BYTES = 4 * BLOCK_WORDS;
-/** This gives a false positive rate of about 0.5% per stage. */
-const BITS_PER_KEY = 12;
+/**
+ * This gives 0.03% of false positives per stage. Each costs a lookup in LevelDB, and from about 0.3% on, these lookups
+ * make it compact every new table file at once.
+ */
+const BITS_PER_KEY = 20;
+/** A stage that has no room for a successor is filled further, to about 1% of false positives. */
+const BITS_PER_KEY_MIN = 10;
 const FIRST_STAGE_BYTES = 32 * 1024;
 const GROWTH = 6;
 /** Odd multipliers that derive the bit of each word from one hash. */
@@ -20,6 +25,7 @@ export class KeyFilter {
   private readonly stages: Int32Array[] = [];
   /** The number of keys that still fit into the last stage. */
   private room = 0;
+  private isOverfilled = false;
   bytes = 0;
 
   /** Returns false, without adding the key, if the filter would have to grow beyond `bytesMax`. */
@@ -41,9 +47,10 @@ export class KeyFilter {
   private contains(hashes: Int32Array): boolean {
     for (const stage of this.stages) {
       const block = blockOf(stage, hashes[0]!);
-      let word = 0;
-      while (word < BLOCK_WORDS && (stage[block + word]! & bitOf(hashes[1]!, word)) !== 0) word++;
-      if (word === BLOCK_WORDS) return true;
+      // Without an unpredictable branch, the CPU fetches the blocks of all stages at once.
+      let missingBits = 0;
+      for (let word = 0; word < BLOCK_WORDS; word++) missingBits |= ~stage[block + word]! & bitOf(hashes[1]!, word);
+      if (missingBits === 0) return true;
     }
     return false;
   }
@@ -51,7 +58,13 @@ export class KeyFilter {
   private grow(bytesMax: number): boolean {
     const lastBytes = this.stages.at(-1)?.byteLength ?? 0;
     const bytes = Math.min(Math.max(FIRST_STAGE_BYTES, GROWTH * lastBytes), bytesMax - this.bytes);
-    if (bytes < Math.max(BLOCK_BYTES, lastBytes / 2)) return false;
+    if (bytes < Math.max(BLOCK_BYTES, lastBytes / 2)) {
+      if (this.isOverfilled || lastBytes === 0) return false;
+      this.isOverfilled = true;
+      this.room = Math.floor((8 * lastBytes) / BITS_PER_KEY_MIN - (8 * lastBytes) / BITS_PER_KEY);
+      return true;
+    }
+    this.isOverfilled = false;
     const stage = new Int32Array(Math.floor(bytes / BLOCK_BYTES) * BLOCK_WORDS);
     this.stages.push(stage);
     this.bytes += stage.byteLength;
