@@ -57,6 +57,10 @@ export class OptionValues<Name extends string> {
   }
 
   /** Parses a comma-separated list, and returns its items in the order of `choices`. */
+  optionalBytes(name: Name): number | undefined {
+    return this.values[name] === undefined ? undefined : this.bytes(name);
+  }
+
   list<Choice extends string>(name: Name, choices: readonly Choice[]): Choice[] {
     const items = new Set(this.text(name).split(',').filter(Boolean));
     const chosen = choices.filter((choice) => items.has(choice));

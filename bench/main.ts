@@ -10,6 +10,7 @@ import { runCapacity } from './capacity/capacity.js';
 import { runEviction } from './capacity/eviction.js';
 import { runHitRate } from './capacity/hit-rate.js';
 import { runMemory } from './capacity/memory.js';
+import { runMove } from './capacity/move.js';
 import { runRebalance } from './capacity/rebalance.js';
 import { runReclaim } from './capacity/reclaim.js';
 import { runScale } from './capacity/scale.js';
@@ -73,6 +74,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   eviction: [runEviction, 'size and hit rate of a table with a size limit, compared with Redis'],
   'hit-rate': [runHitRate, 'hit rate for four key layouts and across a failover, compared with Redis'],
   search: [runSearch, 'selective queries compared with reads, and the cost of indexing'],
+  move: [runMove, 'the rate at which a replica of 5 GB moves between idle nodes'],
   rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
   backup: [runBackup, 'back up 10 GB under writes, through a split, a kill and an outage of the store'],
   memory: [runMemory, 'peak memory of nodes with 512 MiB under all kinds of large requests'],

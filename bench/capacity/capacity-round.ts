@@ -1,8 +1,10 @@
 /** One round of the `capacity` benchmark on one server: a bulk load, followed by the random workloads. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuMs } from '../../testkit/programs.js';
 import { readDiskUsage, readWrittenBytes } from '../probes/disk-usage.js';
 import { MemoryMonitor } from '../probes/memory-monitor.js';
+import { withPageCacheLimit } from '../probes/page-cache.js';
 import type { Report } from '../report.js';
 import { type Clients, RANDOM_CONNECTIONS, type Throughput } from './clients.js';
 import { uniformKeys, zipfianKeys } from './distributions.js';
@@ -19,9 +21,17 @@ export const WORKLOADS = {
 export type Workload = keyof typeof WORKLOADS;
 export type Phase = 'load' | Workload;
 
+/** What may happen to the server between the load and the workloads. */
+export const EVENTS = ['split', 'restart'] as const;
+/** An idle Talus node flushes LevelDB's memtable after two checkpoint intervals. */
+const REST_SECONDS = 12;
+
 export interface RoundPlan {
   readonly keys: number;
   readonly workloads: readonly Workload[];
+  readonly events: readonly (typeof EVENTS)[number][];
+  /** Applies to the workloads. */
+  readonly pageCacheBytes: number | undefined;
   readonly seconds: number;
   readonly warmSeconds: number;
   readonly settleSeconds: number;
@@ -48,24 +58,28 @@ export async function runRound(
   clients: Clients,
   plan: RoundPlan,
 ): Promise<RoundResult> {
-  const { pid } = server;
+  let { pid } = server;
   const memory = new MemoryMonitor(() => [pid]);
   try {
     const load = await measureLoad(server, clients, plan, memory);
     report.line(`${formatPhase('load', load)}, longest read ${load.longestReadMs.toFixed(0)} ms`);
     const results: { [name in Workload]?: PhaseResult } = {};
-    let hasWritten = false;
+    for (const event of plan.events) await server[event]?.();
+    pid = server.pid;
+    let hasWritten = plan.events.length > 0;
     for (const name of plan.workloads) {
       if (hasWritten) await settle(server, plan.settleSeconds);
       const { writeShare, distribution } = WORKLOADS[name];
       const random = { connections: RANDOM_CONNECTIONS, writeShare, chooseKey: distribution(plan.keys) };
-      const result = await clients.runRandom(random, async (take) => {
-        await sleep(plan.warmSeconds * 1000);
-        take();
-        const finish = startPhase(pid, memory);
-        await sleep(plan.seconds * 1000);
-        return finish(take());
-      });
+      const result = await withPageCacheLimit(server, plan.pageCacheBytes, () =>
+        clients.runRandom(random, async (take) => {
+          await sleep(plan.warmSeconds * 1000);
+          take();
+          const finish = startPhase(pid, memory);
+          await sleep(plan.seconds * 1000);
+          return finish(take());
+        }),
+      );
       report.line(formatPhase(name, result));
       results[name] = result;
       hasWritten = writeShare > 0;
@@ -87,6 +101,7 @@ async function measureLoad(
   const writtenBefore = readWrittenBytes(pid);
   const finish = startPhase(pid, memory);
   const loaded = await clients.loadWithProbe(plan.keys);
+  await sleep(Math.min(REST_SECONDS, plan.settleSeconds) * 1000);
   await settle(server, plan.settleSeconds);
   return {
     ...finish(loaded),

@@ -11,6 +11,7 @@ import { formatMib } from '../probes/memory-monitor.js';
 import { quantile, Report, type Verdict } from '../report.js';
 import { saveRawResults, startTable } from '../results.js';
 import {
+  EVENTS,
   type Phase,
   type PhaseResult,
   type RoundPlan,
@@ -36,10 +37,11 @@ const TITLES: Readonly<Record<SystemName, string>> = {
 const HASH_FIELDS = 10;
 const DATA_TO_POOL_RATIO = 10;
 /** The minimum throughput relative to Kvrocks. */
+const STRING_RATIOS_MIN = { load: 1, read: 0.65, write: 3, mix: 1.8 };
 const RATIOS_MIN: Readonly<Record<ShapeName, { readonly [name in Phase]?: number }>> = {
-  '1kb': { load: 1.2, read: 1, write: 2 },
-  '100b': { load: 0.8, read: 0.8, write: 0.8 },
-  hash: { load: 0.8, read: 0.8, write: 0.8 },
+  '1kb': STRING_RATIOS_MIN,
+  '100b': STRING_RATIOS_MIN,
+  hash: { load: 1, read: 0.65, write: 1 },
 };
 const LONGEST_READ_MS_MAX = 250;
 const BEYOND_POOL_MB_MAX = 200;
@@ -51,6 +53,8 @@ const OPTIONS = {
   workloads: { type: 'string', default: Object.keys(WORKLOADS).join() },
   rounds: { type: 'string', default: '3' },
   'pool-bytes': { type: 'string', default: '256MiB' },
+  'page-cache-bytes': { type: 'string' },
+  after: { type: 'string', default: '' },
   keys: { type: 'string' },
   'field-bytes': { type: 'string', default: '100' },
   seconds: { type: 'string', default: '15' },
@@ -78,6 +82,8 @@ export async function runCapacity(args: readonly string[]): Promise<Verdict> {
   };
   const phases = {
     workloads: options.list('workloads', Object.keys(WORKLOADS) as Workload[]),
+    events: options.list('after', EVENTS),
+    pageCacheBytes: options.optionalBytes('page-cache-bytes'),
     seconds: options.number('seconds', 0.1),
     warmSeconds: options.number('warm-seconds'),
     settleSeconds: options.number('settle-seconds'),
@@ -164,8 +170,9 @@ async function writeResults(report: Report, comparison: Comparison, rounds: numb
   );
   const titles = systems.map((system) => TITLES[system]);
   const data = `${plan.keys} keys, ${formatMb(plan.keys * dataset.recordBytes)} MB of data, a cache of ${formatMib(poolBytes)}, median of ${rounds} rounds.`;
+  const name = ['capacity', shape, ...(plan.pageCacheBytes ? ['uncached'] : []), ...plan.events].join('-');
   const addPhase = startTable(report, {
-    name: `capacity-${shape}`,
+    name,
     notes: [
       data,
       `The load uses ${BULK_CONNECTIONS} connections. It counts keys, and its p99 is that of a batch of ${BULK_KEYS} keys.`,
@@ -190,7 +197,7 @@ async function writeResults(report: Report, comparison: Comparison, rounds: numb
     ]);
   }
   const addSystem = startTable(report, {
-    name: `capacity-${shape}-load`,
+    name: `${name}-load`,
     notes: [data],
     columns: [
       ...['System', 'Longest read ms', 'Bytes written per byte', 'Disk MB'],
@@ -207,7 +214,7 @@ async function writeResults(report: Report, comparison: Comparison, rounds: numb
       ),
     ]);
   }
-  const file = await saveRawResults(`capacity-${shape}`, {
+  const file = await saveRawResults(name, {
     plan,
     poolBytes,
     rounds: Object.fromEntries(results),

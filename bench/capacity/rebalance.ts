@@ -55,7 +55,7 @@ function parsePlan(args: readonly string[]) {
   return {
     dataset,
     keys,
-    splitBytes: values['split-bytes'] === undefined ? undefined : options.bytes('split-bytes'),
+    splitBytes: options.optionalBytes('split-bytes'),
     poolBytes: options.bytes('pool-bytes'),
     connections: Math.min(keys, options.count('connections')),
     /** The duration of the load before and after the rebalance. */

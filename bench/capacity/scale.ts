@@ -2,16 +2,16 @@
  * `npm run bench -- scale`: checks that the throughput, memory usage and restart time of one node do not
  * depend on the size of its data. The node is measured at a small size, and again at a large one.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RespClient } from '../../testkit/resp-client.js';
-import { retry } from '../../testkit/wait.js';
 import { invalidOption, OptionValues, parseArgs } from '../arguments.js';
 import { type DiskUsage, formatMb, readDiskUsage } from '../probes/disk-usage.js';
 import { formatMib, MemoryMonitor, type MemoryUsage } from '../probes/memory-monitor.js';
+import { withPageCacheLimit } from '../probes/page-cache.js';
 import { Report, type Verdict } from '../report.js';
 import { startTable } from '../results.js';
 import { fetchSlots } from '../servers/cluster-queries.js';
-import { Clients, Failures, RANDOM_CONNECTIONS, REPLY_TIMEOUT_MS, type Throughput } from './clients.js';
+import { Clients, Failures, RANDOM_CONNECTIONS, type Throughput } from './clients.js';
 import { Dataset, KILOBYTE_STRINGS, LOAD_COMMANDS } from './dataset.js';
 import { sampleKeys, uniformKeys } from './distributions.js';
 import { exitOnSignals, settle, TalusServer } from './servers.js';
@@ -20,8 +20,6 @@ const THROUGHPUT_RATIO_MIN = 0.7;
 /** Memory usage counts as unchanged up to this ratio. */
 const MEMORY_RATIO_MAX = 1.1;
 const RESTART_SECONDS_MAX = 10;
-const RESTART_TIMEOUT_MS = 600_000;
-const RESTART_POLL_MS = 20;
 /** A large table has several slots, and a restart is complete only when all of them serve reads. */
 const RESTART_KEYS = 32;
 const VERIFIED_KEYS = 1000;
@@ -32,6 +30,7 @@ const OPTIONS = {
   stretch: { type: 'string', default: '1GB' },
   'value-bytes': { type: 'string', default: `${KILOBYTE_STRINGS.valueBytes}` },
   'pool-bytes': { type: 'string', default: '256MiB' },
+  'page-cache-bytes': { type: 'string' },
   'split-bytes': { type: 'string' },
   'load-with': { type: 'string', default: 'mset' },
   seconds: { type: 'string', default: '30' },
@@ -44,6 +43,7 @@ interface Context {
   readonly server: TalusServer;
   readonly clients: Clients;
   readonly stretchKeys: number;
+  readonly pageCacheBytes: number | undefined;
   readonly seconds: number;
   readonly warmSeconds: number;
   /** The duration of the random writes before each restart. */
@@ -72,13 +72,14 @@ export async function runScale(args: readonly string[]): Promise<Verdict> {
   if (largeKeys <= smallKeys) throw invalidOption('large', values.large, 'a larger size than --small');
   const plan = {
     stretchKeys: Math.min(dataset.countKeys(options.bytes('stretch')), smallKeys, largeKeys - smallKeys),
+    pageCacheBytes: options.optionalBytes('page-cache-bytes'),
     seconds: options.number('seconds', 0.1),
     warmSeconds: options.number('warm-seconds'),
     writeSeconds: options.number('write-seconds'),
     settleSeconds: options.number('settle-seconds'),
   };
   const poolBytes = options.bytes('pool-bytes');
-  const splitBytes = values['split-bytes'] === undefined ? undefined : options.bytes('split-bytes');
+  const splitBytes = options.optionalBytes('split-bytes');
   const report = new Report('scale');
   exitOnSignals();
   const server = await TalusServer.startSingle({ poolBytes, splitBytes });
@@ -111,15 +112,19 @@ async function growAndMeasure(context: Context, from: number, to: number): Promi
   const { server, clients } = context;
   await clients.load({ from, to: to - context.stretchKeys });
   const monitor = new MemoryMonitor(() => [server.pid]);
-  const load = await clients.load({ from: to - context.stretchKeys, to });
+  const limited = <Result>(work: () => Promise<Result>): Promise<Result> =>
+    withPageCacheLimit(server, context.pageCacheBytes, work);
+  const load = await limited(() => clients.load({ from: to - context.stretchKeys, to }));
   await settle(server, context.settleSeconds);
   const reads = { connections: RANDOM_CONNECTIONS, writeShare: 0, chooseKey: uniformKeys(to) };
-  const read = await clients.runRandom(reads, async (take) => {
-    await sleep(context.warmSeconds * 1000);
-    take();
-    await sleep(context.seconds * 1000);
-    return take();
-  });
+  const read = await limited(() =>
+    clients.runRandom(reads, async (take) => {
+      await sleep(context.warmSeconds * 1000);
+      take();
+      await sleep(context.seconds * 1000);
+      return take();
+    }),
+  );
   const memory = monitor.take();
   monitor.stop();
   const disk = await readDiskUsage(server.directory);
@@ -145,12 +150,8 @@ async function measureRestart(context: Context, keys: number, signal: NodeJS.Sig
   await clients.runRandom(writes, () => sleep(context.writeSeconds * 1000));
   await server.cluster.kill('node-1', signal);
   const commands = sampleKeys(keys, RESTART_KEYS).map((key) => clients.dataset.readCommand(key));
-  const readAll = async (): Promise<void> => {
-    const client = await RespClient.connect(server.address, REPLY_TIMEOUT_MS);
-    await Promise.all(commands.map((command) => client.query(...command))).finally(() => client.close());
-  };
   const startMs = performance.now();
-  await Promise.race([server.startNode(1), retry(readAll, RESTART_TIMEOUT_MS, RESTART_POLL_MS)]);
+  await server.startAndRun(commands);
   return (performance.now() - startMs) / 1000;
 }
 

@@ -1,22 +1,33 @@
 /** The servers of the capacity benchmarks. Each starts with an empty temporary directory. */
+
 import { join } from 'node:path';
 import { ChildProcesses } from '../../src/cli/start/child-processes.js';
+import { TALUS } from '../../testkit/admin.js';
+import { run } from '../../testkit/child.js';
 import { removeDirectory, temporaryDirectory } from '../../testkit/directories.js';
 import { freePorts } from '../../testkit/ports.js';
 import { signal } from '../../testkit/processes.js';
-import type { Address } from '../../testkit/resp-client.js';
+import { type Address, RespClient } from '../../testkit/resp-client.js';
 import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
+import { retry } from '../../testkit/wait.js';
 import { waitUntilIdle } from '../probes/cpu.js';
 import { EXIT } from '../report.js';
 import { startServer } from '../servers/start-server.js';
 
 const IDLE_POLL_MS = 1000;
+const OPERATION_TIMEOUT_MS = 3_600_000;
+const RESTART_TIMEOUT_MS = 600_000;
+const RESTART_POLL_MS = 20;
 
 /** A single server process. */
 export interface Server {
   readonly address: Address;
   readonly pid: number;
   readonly directory: string;
+  /** Shuts the server down, and resolves when it serves reads again. */
+  restart(): Promise<void>;
+  /** Splits the data into two slots, if the server has slots. */
+  split?(): Promise<void>;
   /** Stops the server and deletes its data. */
   stop(): Promise<void>;
 }
@@ -34,7 +45,7 @@ export function exitOnSignals(): void {
 }
 
 /** Waits for background work such as compaction to finish, but no longer than `secondsMax`. */
-export function settle({ pid }: Server, secondsMax: number): Promise<boolean> {
+export function settle({ pid }: Pick<Server, 'pid'>, secondsMax: number): Promise<boolean> {
   return waitUntilIdle([pid], IDLE_POLL_MS, secondsMax * 1000);
 }
 
@@ -92,6 +103,31 @@ export class TalusServer implements Server {
     throw await children.failure;
   }
 
+  async restart(): Promise<void> {
+    await this.cluster.kill('node-1', 'SIGTERM');
+    await this.startAndRun([['DBSIZE']]);
+  }
+
+  /** Starts the first node, and resolves when it has answered all the commands. */
+  async startAndRun(commands: readonly (readonly [string, ...string[]])[]): Promise<void> {
+    const runAll = async (): Promise<void> => {
+      const client = await RespClient.connect(this.address, RESTART_TIMEOUT_MS);
+      await Promise.all(commands.map((command) => client.query(...command))).finally(() => client.close());
+    };
+    await Promise.race([this.startNode(1), retry(runAll, RESTART_TIMEOUT_MS, RESTART_POLL_MS)]);
+  }
+
+  split(): Promise<void> {
+    return this.runUntilDone('slot', 'split', 'default', '0');
+  }
+
+  /** Runs an administrative command that takes `--wait`. */
+  async runUntilDone(...args: readonly string[]): Promise<void> {
+    const command = [TALUS, ...args, '--wait', '--pm', this.cluster.pmAddress];
+    const { code, stderr } = await run(process.execPath, command, { timeoutMs: OPERATION_TIMEOUT_MS });
+    if (code !== 0) throw new Error(`talus ${args.join(' ')} failed: ${stderr}`);
+  }
+
   async stop(): Promise<void> {
     this.kill();
     await Promise.all(this.started.map((children) => children.stop()));
@@ -121,11 +157,22 @@ export async function startKvrocks(cacheBytes: number): Promise<Server> {
     ...['--workers', '2', '--rocksdb.write_options.sync', 'yes'],
     ...['--rocksdb.block_cache_size', `${Math.ceil(cacheBytes / 2 ** 20)}`],
   ];
-  const child = await startServer('kvrocks', args, /ready to accept/i);
-  const stop = async (): Promise<void> => {
-    await child.stop('SIGKILL');
-    removeData();
-    process.off('exit', removeData);
+  const start = () => startServer('kvrocks', args, /ready to accept/i);
+  let child = await start();
+  return {
+    address,
+    directory,
+    get pid() {
+      return child.pid;
+    },
+    async restart() {
+      await child.stop('SIGTERM');
+      child = await start();
+    },
+    async stop() {
+      await child.stop('SIGKILL');
+      removeData();
+      process.off('exit', removeData);
+    },
   };
-  return { address, pid: child.pid, directory, stop };
 }

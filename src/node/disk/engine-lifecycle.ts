@@ -8,10 +8,10 @@
  * (`node/disk/engine-repair.ts`).
  */
 
-import { setFlagsFromString } from 'node:v8';
 import { writeFileSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import type { Env } from '../../runtime/env.js';
 import type { Job } from '../../runtime/jobs/job.js';

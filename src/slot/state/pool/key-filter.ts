@@ -49,7 +49,8 @@ export class KeyFilter {
       const block = blockOf(stage, hashes[0]!);
       // Without an unpredictable branch, the CPU fetches the blocks of all stages at once.
       let missingBits = 0;
-      for (let word = 0; word < BLOCK_WORDS; word++) missingBits |= ~stage[block + word]! & bitOf(hashes[1]!, word);
+      for (let word = 0; word < BLOCK_WORDS; word++)
+        missingBits |= ~stage[block + word]! & bitOf(hashes[1]!, word);
       if (missingBits === 0) return true;
     }
     return false;
