@@ -11,7 +11,7 @@ test('a filter with several stages has no false negatives, few false positives a
   assert.ok(names.every((name) => filter.mayContain(name)));
   const others = keyNames('user:-', 50_000);
   const falsePositives = others.filter((name) => filter.mayContain(name)).length;
-  assert.ok(falsePositives < 0.02 * others.length, `${falsePositives} false positives`);
+  assert.ok(falsePositives < 0.003 * others.length, `${falsePositives} false positives`);
   assert.ok(filter.bytes < 5 * names.length, `${filter.bytes} bytes`);
 });
 

@@ -270,3 +270,16 @@ test('keeps sending acknowledgments while a chunk waits for the disk, but not fo
   harness.unstick();
   await harness.assertNothingLeft();
 });
+
+test('the chunks that arrive during a write share the next one', async () => {
+  const harness = new ReceiverHarness();
+  await harness.clock.pass(0);
+  const { chunks, end } = stream();
+  harness.stuck = true;
+  await harness.deliver(...chunks);
+  harness.unstick();
+  await harness.deliver(end);
+  assert.equal(await harness.finished, true);
+  // The third chunk completes the first row.
+  assert.deepEqual(harness.acks, [...[0, 1, 2, 3, chunks.length].map((at) => `written ${at}`), 'installed']);
+});

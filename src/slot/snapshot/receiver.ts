@@ -7,13 +7,13 @@
  * *meta row* holds a state's applied index and Raft configuration.
  *
  * The garbage marker is synced before the first row is written, so the rows are cleaned up however the
- * transfer ends, even after a crash. Each chunk is written as one synced batch (an unsynced batch could be
- * lost while a later one survives) and is acknowledged once it is on disk. After the last chunk, if the row
+ * transfer ends, even after a crash. The chunks that have arrived are written as one synced batch (an unsynced batch
+ * could be lost while a later one survives), and are then acknowledged. After the last chunk, if the row
  * count and checksum match, the meta row completes the state. The snapshot is then installed between two
  * checkpoint rounds (`slot/snapshot/install.ts`).
  *
- * The transfer is aborted if a chunk arrives out of order or the sender is silent for too long. Chunks are
- * processed one at a time, and the number of queued chunks is limited.
+ * The transfer is aborted if a chunk arrives out of order or the sender is silent for too long. The number
+ * of queued chunks is limited.
  */
 
 import type { Env, Timer } from '../../runtime/env.js';
@@ -63,6 +63,8 @@ export class SnapshotReceiver {
   /** Sequence number of the last chunk received. `written` is that of the last chunk on disk. */
   private sequence = 0;
   private written = 0;
+  /** The chunks that no write has taken yet. */
+  private readonly queued: Buffer[] = [];
   private complete = false;
   private installing = false;
   /**
@@ -132,7 +134,7 @@ export class SnapshotReceiver {
     const account = this.deps.env.memory.snapshots;
     const release = (): void => account.add(-copy.length);
     account.add(copy.length);
-    this.enqueue(() => this.write(sequence, copy));
+    if (this.queued.push(copy) === 1) this.enqueue(() => this.write(this.sequence, this.queued.splice(0)));
     this.work.then(release, release);
   }
 
@@ -147,15 +149,20 @@ export class SnapshotReceiver {
     this.acknowledge();
   }
 
-  private async write(sequence: number, chunk: Buffer): Promise<void> {
+  private async write(sequence: number, chunks: readonly Buffer[]): Promise<void> {
     if (this.deps.diskLow()) return this.cancel('the disk is nearly full');
     const { stateId, written } = this;
     // State id 0 is reserved for the node's own bookkeeping.
     invariant(stateId !== 0, 'snapshot rows were written before their state id was reserved', { sequence });
-    invariant(sequence === written + 1, 'snapshot chunks were written out of order', { sequence, written });
-    const batch = this.rows.add(chunk).map(({ key, value }): EngineWrite => {
-      return { kind: 'put', key: keyInState(stateId, key), value };
+    invariant(sequence === written + chunks.length, 'snapshot chunks were written out of order', {
+      sequence,
+      written,
     });
+    const batch = chunks
+      .flatMap((chunk) => this.rows.add(chunk))
+      .map(({ key, value }): EngineWrite => {
+        return { kind: 'put', key: keyInState(stateId, key), value };
+      });
     if (batch.length > 0) await this.deps.engine.write(batch, { sync: true, whenFull: 'reject' });
     this.written = sequence;
     this.lastProgressMs = this.deps.env.monotonicMs();

@@ -74,7 +74,7 @@ export interface SnapshotSenderDeps {
 }
 
 /** Number of rows to read from the engine at a time. The engine returns fewer if the rows are large. */
-const ROWS_PER_READ = 256;
+const ROWS_PER_READ = 1024;
 /** Delay before retrying a send on a full stream. */
 const STREAM_FULL_RETRY_MS = 10;
 
@@ -263,12 +263,20 @@ export async function* snapshotChunks(
     check();
     return view.rows.next(ROWS_PER_READ);
   };
-  for (let page = await nextPage(); page.length > 0; page = await nextPage()) {
-    for (const [key, value] of page) {
-      if (key.equals(meta)) checkMeta(view, value);
-      else chunker.add({ key: keyWithoutState(key), value });
-      if (chunker.hasFullChunk) yield* chunker.takeChunks(false);
+  for (let page = await nextPage(); page.length > 0; ) {
+    // The storage thread reads the next page while this one is being sent.
+    const reading = nextPage();
+    const settled = reading.catch(() => {});
+    try {
+      for (const [key, value] of page) {
+        if (key.equals(meta)) checkMeta(view, value);
+        else chunker.add({ key: keyWithoutState(key), value });
+        if (chunker.hasFullChunk) yield* chunker.takeChunks(false);
+      }
+    } finally {
+      await settled;
     }
+    page = await reading;
   }
   yield* chunker.takeChunks(true);
 }

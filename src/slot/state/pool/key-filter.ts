@@ -17,7 +17,7 @@ const BITS_PER_KEY = 20;
 /** A stage that has no room for a successor is filled further, to about 1% of false positives. */
 const BITS_PER_KEY_MIN = 10;
 const FIRST_STAGE_BYTES = 32 * 1024;
-const GROWTH = 6;
+const GROWTH = 3;
 /** Odd multipliers that derive the bit of each word from one hash. */
 const SALTS = Int32Array.from({ length: BLOCK_WORDS }, (_, word) => mix(word + 1) | 1);
 
