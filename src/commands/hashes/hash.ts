@@ -5,7 +5,7 @@
  * of insertion order.
  */
 import { buildEntries, buildList } from '../../resp/packer.js';
-import { array, bulk, integer, NULL, OK, type Reply } from '../../resp/reply.js';
+import { array, bulk, integer, latin1, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { EditableFields, Fields, Pair, Txn, View } from '../../slot/model/txn.js';
 import {
   EMPTY_SCAN_REPLY,
@@ -196,7 +196,7 @@ const hgetall = {
   read: (view, args) =>
     buildEntries(
       'map',
-      mapFields(view, args, ({ key, value }) => [bulk(key), bulk(value)] as const),
+      mapFields(view, args, (name, value) => [name, value] as const),
     ),
 } as const satisfies ReadCommand;
 
@@ -211,7 +211,7 @@ const hkeys = {
   read: (view, args) =>
     buildList(
       'array',
-      mapFields(view, args, ({ key }) => bulk(key)),
+      mapFields(view, args, (name) => name),
     ),
 } as const satisfies ReadCommand;
 
@@ -226,12 +226,22 @@ const hvals = {
   read: (view, args) =>
     buildList(
       'array',
-      mapFields(view, args, ({ value }) => bulk(value)),
+      mapFields(view, args, (_name, value) => value),
     ),
 } as const satisfies ReadCommand;
 
-function* mapFields<Item>(view: View, args: Args, map: (pair: Pair) => Item): Generator<Item, void> {
-  for (const pair of openHash(view, args[1]!)?.all() ?? []) yield map(pair);
+function mapFields<Item>(view: View, args: Args, map: (name: Reply, value: Reply) => Item): Iterable<Item> {
+  const hash = openHash(view, args[1]!);
+  return (
+    hash?.mapTexts?.((name, value) => map(latin1(name), latin1(value))) ?? mapPairs(hash?.all() ?? [], map)
+  );
+}
+
+function* mapPairs<Item>(
+  pairs: Iterable<Pair>,
+  map: (name: Reply, value: Reply) => Item,
+): Generator<Item, void> {
+  for (const { key, value } of pairs) yield map(bulk(key), bulk(value));
 }
 
 /** Sets a field and preserves its expiry, so that incrementing a counter does not change when it expires. */

@@ -89,6 +89,8 @@ export interface Fields {
    */
   atRanks(ranks: readonly number[]): Pair[];
   all(): Iterable<Pair>;
+  /** Like `all`, as latin1 strings. Only a collection that is stored in that form has this method. */
+  mapTexts?<Item>(map: (name: string, value: string) => Item): Item[];
   /**
    * Yields all members of a set or sorted set in stored form (with their hash prefix), so that `putStored`
    * does not have to hash them again.

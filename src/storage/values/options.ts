@@ -17,7 +17,7 @@ export interface ValueLogSettings {
 
 export const VALUE_LOG_SETTINGS: ValueLogSettings = {
   valueBytesMin: 96,
-  blockBytes: 4000,
+  blockBytes: 2000,
   fileBytes: 64 * 1024 * 1024,
   sampleBytes: 256 * 1024,
   stepBytes: 256 * 1024,

@@ -44,8 +44,10 @@ import {
   type ChangedField,
   EditableHashOrderedFields,
   HashOrderedFields,
+  InlineFields,
   toDeletions,
 } from './hash-ordered-fields.js';
+import { InlineOrdered } from './inline-collections.js';
 import { isScoreIndexUnbuilt } from './inline-scores.js';
 import { isRebuildFaster, rebuildMembers, SCORE_BYTES } from './member-rebuild.js';
 import { type EditedBody, type OpenBody, openToEdit, openToRead, openWithExpiries } from './open-body.js';
@@ -55,7 +57,9 @@ const EMPTY = Buffer.alloc(0);
 
 export function readFields(deps: ReadHandleDeps, key: Buffer): Fields {
   const open = openAt(deps, key, ['hash', 'set']);
-  if (open.expiring === undefined) return new HashOrderedFields(open.members);
+  const { members } = open;
+  if (open.expiring === undefined)
+    return members instanceof InlineOrdered ? new InlineFields(members) : new HashOrderedFields(members);
   const hash = new ExpiringHash(open.expiring, deps.nowMs);
   const { lastExpiredAtMs } = hash;
   if (lastExpiredAtMs !== undefined) deps.onExpiredFields(lastExpiredAtMs);

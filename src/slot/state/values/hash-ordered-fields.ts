@@ -19,6 +19,7 @@ import type {
   Pair,
 } from '../../model/value-handles.js';
 import { sortKeepingLast } from '../../tree/key-sort.js';
+import type { InlineOrdered } from './inline-collections.js';
 
 const HASH_BYTES = 4;
 
@@ -95,6 +96,17 @@ export class HashOrderedFields implements Fields {
       pairs.push(stripHashPrefix(pair));
     }
     return { pairs, next: undefined };
+  }
+}
+
+export class InlineFields extends HashOrderedFields {
+  constructor(private readonly inline: InlineOrdered) {
+    super(inline);
+  }
+
+  mapTexts<Item>(map: (name: string, value: string) => Item): Item[] {
+    const { keys, values } = this.inline.root;
+    return keys.map((key, at) => map(key.slice(HASH_BYTES), values[at]!));
   }
 }
 
