@@ -7,13 +7,13 @@ import { ColdStore, entryOf } from '../complexity/cold-store.js';
 const FILL = `zadd Z <$ member$> ; rpush L <${'x'.repeat(200)}$> <$>`;
 /** Digests at levels 7 and 8, on both sides of the thresholds of `MEMBER_REBUILD_LEVEL` and `MEASURED_TRIMS_LEVEL`. */
 const DIGESTS: Readonly<Record<string, string>> = {
-  'zremrangebyrank Z 0 1998': '8952bec71fcf 1ff45abda291',
-  'zremrangebyrank Z 0 1999': '963dc8fa625c 580d431f493f',
-  'zremrangebyscore Z 100 7000': 'e82f4fa8e645 dd8a3bce02f9',
-  'ltrim L 100 -1': 'ed7cbeb3141d 0a1d83806c75',
-  'ltrim L 2000 -1': 'db51a3acc5ee e280c2769f7d',
-  'ltrim L 7000 -1': '7db03e2e7b34 16932d53767c',
-  'ltrim L -500 -1': '00fbe3c11a4d bd34d3ca16fd',
+  'zremrangebyrank Z 0 1998': 'd6c179b77cb8 792da6a3c62f',
+  'zremrangebyrank Z 0 1999': '3b1cea94109b e37c3beb63bc',
+  'zremrangebyscore Z 100 7000': '0f84fc9f5c69 1f8d7e9af163',
+  'ltrim L 100 -1': 'de0f91363435 6d4684886065',
+  'ltrim L 2000 -1': '9c8b5510dadf 33801317fd6d',
+  'ltrim L 7000 -1': '93a88409550d 8ce3d4648bcc',
+  'ltrim L -500 -1': '125f41a4c22e 7a3f96dac812',
 };
 
 test('range deletions write the same rows as before', async (t) => {

@@ -1,6 +1,7 @@
 /** Tests the buffer pool's miss path: the key filter, the admission policy, batched loads and inline reads. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { GroupHarness } from './group-harness.js';
 import { keyNames, POOL_KEYS, PoolHarness } from './pool-harness.js';
 
 const INLINE = { inlineReadMicros: 100 };
@@ -181,8 +182,18 @@ test('a full pool shrinks when another account needs its memory', async () => {
     fullBytes > 0 && !memory.root.isOverLimit,
     `${memory.pool.usedBytes} of ${fullBytes} bytes are left`,
   );
-  await harness.run('write', 'pipelined', ['set a b']);
-  assert.ok(memory.raftLog.usedBytes > 0);
   harness.member.slot.close();
   assert.equal(memory.raftLog.usedBytes + memory.pool.usedBytes, 0);
 });
+
+for (const size of [1, 3])
+  test(`applied entries use memory only for the sake of other members, in a group of ${size}`, async () => {
+    const group = new GroupHarness(size);
+    const leader = await group.elect();
+    group.submit(leader, 'write', 'set a b');
+    await group.settle();
+    const { raftLog } = leader.slot.env.memory;
+    assert.equal(raftLog.usedBytes > 0, size > 1);
+    for (const { slot } of group.members) slot.close();
+    assert.equal(raftLog.usedBytes, 0);
+  });
