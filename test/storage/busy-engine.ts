@@ -25,7 +25,7 @@ function digest(text: string): Buffer {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [directory = '', first = '0'] = process.argv.slice(2);
-  const { engine } = await openEngineDirectory(directory, { writeBufferBytes: WRITE_BUFFER_BYTES });
+  const engine = await openEngineDirectory(directory, { writeBufferBytes: WRITE_BUFFER_BYTES });
   for (let batch = Number(first); ; batch++) {
     await engine.write(rowsOf(batch), { sync: true });
     process.stdout.write(`${batch}\n`);

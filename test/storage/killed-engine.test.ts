@@ -63,7 +63,7 @@ async function hasPartialTable(directory: string): Promise<boolean> {
 }
 
 async function assertBatchesStored(directory: string, first: number, last: number): Promise<void> {
-  const { engine } = await openEngineDirectory(directory);
+  const engine = await openEngineDirectory(directory);
   try {
     for (let batch = first; batch <= last; batch++) {
       const rows = rowsOf(batch);

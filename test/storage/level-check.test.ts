@@ -3,10 +3,12 @@
  * The tests start from the directory of a killed process, which has at least two tables and a write-ahead
  * log.
  */
+
 import assert from 'node:assert/strict';
 import { cp, readFile, rm, truncate, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { ClassicLevel } from 'classic-level';
 import { isCorruption } from '../../src/storage/corruption.js';
 import { openChecksumEngine } from '../../src/storage/engine/checksum-engine.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
@@ -27,7 +29,9 @@ import {
   LOG_BLOCK_BYTES,
   scanLevelLog,
 } from '../../src/storage/engine/level-format.js';
+import { TableScrub } from '../../src/storage/engine/level-scrub.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
+import { filesIn, flipByte } from '../cluster/bit-flips.js';
 
 let root: string;
 let intactDirectory: string;
@@ -107,8 +111,8 @@ test('an intact directory passes the check and opens with all data, and a missin
   const directory = await copyIntactDirectory();
   await checkLevelDirectory(directory, { tables: true });
   assert.ok(filterTableFiles(await listFileNames(directory)).length >= 2);
-  const { engine, unchecked } = await openEngineDirectory(directory);
-  assert.deepEqual(unchecked, []);
+  const engine = await openEngineDirectory(directory);
+  assert.equal(await engine.reclaimSpace!('worthwhile'), false, 'no table is left to verify');
   assert.ok((await engine.get(Buffer.from('key 0 0'))) !== undefined);
   assert.ok((await engine.get(Buffer.from('key 74 3'))) !== undefined);
   await engine.close();
@@ -122,7 +126,7 @@ test('a partial table that no manifest lists is not corruption', async () => {
   await writeFile(join(directory, '099999.ldb'), table.subarray(0, table.length / 2));
   const inUse = await checkLevelDirectory(directory, { tables: true });
   assert.deepEqual(inUse.toSorted(), filterTableFiles(await listFileNames(directory)).slice(0, -1));
-  const { engine } = await openEngineDirectory(directory);
+  const engine = await openEngineDirectory(directory);
   assert.ok((await engine.get(Buffer.from('key 74 3'))) !== undefined);
   await engine.close();
 });
@@ -234,7 +238,7 @@ test('a torn write is corruption only if another write follows it', async () => 
     await writeFile(log, torn(page).subarray(0, endOfLarge));
     await checkLevelDirectory(directory, { tables: false });
   }
-  const { engine } = await openEngineDirectory(directory);
+  const engine = await openEngineDirectory(directory);
   assert.ok((await engine.get(Buffer.from('first'))) !== undefined);
   assert.equal(await engine.get(Buffer.from('large')), undefined);
   await engine.close();
@@ -256,7 +260,7 @@ test('a truncated log is treated as torn, and the engine recovers an earlier con
   const directory = await copyIntactDirectory();
   const log = await fileOf(directory, LOG);
   await change(log, (bytes) => bytes.subarray(0, Math.floor(bytes.length / 2)));
-  const { engine } = await openEngineDirectory(directory);
+  const engine = await openEngineDirectory(directory);
   const present: boolean[] = [];
   for (let batch = 0; batch < 75; batch++)
     present.push((await engine.get(Buffer.from(`key ${batch} 3`))) !== undefined);
@@ -324,4 +328,36 @@ test('quarantined engines are kept until they are deleted, and a new engine can 
   }
   assert.equal(await deleteQuarantinedEngines(directory), 3);
   assert.deepEqual(await listFileNames(join(root, 'home')), []);
+});
+
+for (const scope of ['all', 'worthwhile'] as const)
+  test(`a bit that flips in an open table is found before a compaction can hide it (${scope})`, async (t) => {
+    const directory = temporaryDirectory(t);
+    const writer = await openLevelEngine(directory);
+    await writer.write(rows(0, 400), { sync: true });
+    await writer.close();
+    const engine = await openLevelEngine(directory, { hasUncheckedTables: scope === 'worthwhile' });
+    flipByte(filesIn(directory, /\.ldb$/)[0]!, 10);
+    await assert.rejects(engine.reclaimSpace!(scope), /\.ldb: .*checksum/);
+    await engine.close();
+  });
+
+test('the scrub rests between its passes, and verifies the tables that were written since', async (t) => {
+  const database = new ClassicLevel(temporaryDirectory(t));
+  await database.put('a\n 99:', 'value');
+  let nowMs = 0;
+  const scrub = new TableScrub(database, true, () => nowMs);
+  const stepAfter = (delayMs: number): Promise<boolean> => {
+    nowMs += delayMs;
+    scrub.startIfDue();
+    return scrub.step();
+  };
+  await database.compactRange('a', 'z');
+  assert.deepEqual(
+    [await stepAfter(1000), await stepAfter(60_000), await stepAfter(1000)],
+    [false, true, false],
+  );
+  flipByte(filesIn(database.location, /\.ldb$/)[0]!, 3);
+  await assert.rejects(stepAfter(60_000), isCorruption);
+  await database.close();
 });

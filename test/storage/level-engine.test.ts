@@ -62,7 +62,7 @@ test('onLargeTables is called once per open, either while the tables grow or bef
   let notifications = 0;
   const options = { writeBufferBytes: rowBytes, onLargeTables: async () => void notifications++ };
   const fill = async (): Promise<void> => {
-    const { engine } = await openEngineDirectory(directory, options);
+    const engine = await openEngineDirectory(directory, options);
     for (let row = 0; row <= MAPPED_BYTES_MAX / rowBytes + 16; row++)
       await engine.write([{ kind: 'put', key: Buffer.from(`key ${row}`), value: randomBytes(rowBytes) }], {
         sync: false,

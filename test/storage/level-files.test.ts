@@ -38,7 +38,7 @@ test('MANIFEST and LOG stay within their limit, and reads and scans continue acr
   const path = temporaryDirectory(t);
   const limit = 4 * KIB;
   const rows = 20;
-  const { engine } = await openEngineDirectory(path, { writeBufferBytes: 64 * KIB, logFileBytesMax: limit });
+  const engine = await openEngineDirectory(path, { writeBufferBytes: 64 * KIB, logFileBytesMax: limit });
   const writeAll = (version: number): Promise<void> =>
     engine.write(
       Array.from({ length: rows }, (_, row) => putRow(row, Buffer.alloc(4 * KIB, version))),
@@ -72,7 +72,7 @@ test('MANIFEST and LOG stay within their limit, and reads and scans continue acr
 test('an oversized MANIFEST and LOG from an earlier release are replaced at startup', async (t) => {
   const path = temporaryDirectory(t);
   const options = { writeBufferBytes: 64 * KIB };
-  let { engine } = await openEngineDirectory(path, options);
+  let engine = await openEngineDirectory(path, options);
   // Long keys make the list of live tables span several blocks.
   const longKey = (row: number): Buffer => Buffer.concat([rowKey(row), Buffer.alloc(20 * KIB)]);
   for (let row = 0; row < 30; row++)
@@ -85,7 +85,7 @@ test('an oversized MANIFEST and LOG from an earlier release are replaced at star
   assert.ok(rewritten.fileBytes < manifest.fileBytes && rewritten.fileBytes > 32 * KIB);
   assert.deepEqual({ ...rewritten, fileBytes: 0 }, { ...manifest, fileBytes: 0 });
   await appendFile(join(path, 'LOG'), Buffer.alloc(MIB));
-  ({ engine } = await openEngineDirectory(path, { ...options, logFileBytesMax: KIB }));
+  engine = await openEngineDirectory(path, { ...options, logFileBytesMax: KIB });
   assert.deepEqual(await readAllRows(engine, EVERYTHING), before);
   await engine.close();
   assert.ok(((await fileSize(join(path, 'LOG.old'))) ?? 0) < MIB);
@@ -93,7 +93,7 @@ test('an oversized MANIFEST and LOG from an earlier release are replaced at star
 
 test('write-ahead logs are checked in numeric order when their numbers get a seventh digit', async (t) => {
   const path = temporaryDirectory(t);
-  const { engine } = await openEngineDirectory(path);
+  const engine = await openEngineDirectory(path);
   await engine.close();
   const manifest = await readManifest(path);
   const older = join(path, '999999.log');
@@ -108,7 +108,7 @@ test('write-ahead logs are checked in numeric order when their numbers get a sev
 
 test('the output of a failed compaction is removed, and live tables stay', async (t) => {
   const path = temporaryDirectory(t);
-  const { engine } = await openEngineDirectory(path, { writeBufferBytes: 64 * KIB });
+  const engine = await openEngineDirectory(path, { writeBufferBytes: 64 * KIB });
   for (let row = 0; row < 4; row++) await engine.write([putRow(row, randomBytes(80 * KIB))], SYNCED);
   await engine.close();
   const live = await checkLevelDirectory(path, { tables: false });
@@ -122,7 +122,7 @@ for (const isRestarted of [false, true]) {
   test(`deleted rows return their disk space${isRestarted ? ' after a restart' : ''}`, async (t) => {
     const path = temporaryDirectory(t);
     const options = { writeBufferBytes: MIB };
-    let { engine } = await openEngineDirectory(path, options);
+    let engine = await openEngineDirectory(path, options);
     const rows = Array.from({ length: 60 }, (_, row) => row);
     for (const row of rows) await engine.write([putRow(row, randomBytes(100 * KIB))], { sync: false });
     await engine.write(
@@ -131,7 +131,7 @@ for (const isRestarted of [false, true]) {
     );
     if (isRestarted) {
       await engine.close();
-      ({ engine } = await openEngineDirectory(path, options));
+      engine = await openEngineDirectory(path, options);
     }
     assert.equal(
       await engine.reclaimSpace!('scheduled'),
@@ -193,17 +193,17 @@ test('deletions are compacted after a restart without a request, and a corrupt r
   const deletions = rows.map((row): EngineWrite => ({ kind: 'delete', key: rowKey(row) }));
   // Closing saves nothing, so it is the same as a kill.
   for (const batch of [rows.map((row) => putRow(row, randomBytes(200))), deletions]) {
-    const { engine } = await openEngineDirectory(path);
+    const engine = await openEngineDirectory(path);
     await engine.write(batch, SYNCED);
     await engine.close();
   }
-  let { engine } = await openEngineDirectory(path);
+  let engine = await openEngineDirectory(path);
   assert.ok((await tableBytes(path)) > MIB);
   while (await engine.reclaimSpace!('worthwhile'));
   await engine.close();
   assert.ok((await tableBytes(path)) < 10 * KIB);
   await writeFile(join(path, 'DELETED'), 'not a list of ranges');
-  ({ engine } = await openEngineDirectory(path));
+  engine = await openEngineDirectory(path);
   assert.equal(await engine.reclaimSpace!('deleted'), false);
   await engine.close();
 });
@@ -213,10 +213,11 @@ test('table files grow with the database, as far as the reserved space allows', 
     tableOptionsFor(gib * 1024 * MIB, { freeBytesMin: 256 * MIB }).maxFileSize / MIB;
   assert.deepEqual([16, 64, 256, 1024, 4096].map(fileMib), [2, 4, 8, 16, 16]);
   const path = temporaryDirectory(t);
-  const { engine } = await openEngineDirectory(path, { writeBufferBytes: MIB, tableFilesTarget: 1 });
+  const engine = await openEngineDirectory(path, { writeBufferBytes: MIB, tableFilesTarget: 1 });
   for (let row = 0; row < 24; row++)
     await engine.write([putRow((row * 7) % 24, randomBytes(MIB / 2))], SYNCED);
   await engine.reclaimSpace!('all');
+  while (await engine.reclaimSpace!('scheduled'));
   assert.equal((await readAllRows(engine, EVERYTHING)).length, 24);
   await engine.close();
   const files = filterTableFiles(await listFileNames(path)).length;

@@ -49,12 +49,12 @@ for (const [padding, pad] of [
 ] as const) {
   test(`a MANIFEST with more than 2 GiB of ${padding} opens`, async (t) => {
     const path = temporaryDirectory(t);
-    let { engine } = await openEngineDirectory(path, { writeBufferBytes: 64 * 1024 });
+    let engine = await openEngineDirectory(path, { writeBufferBytes: 64 * 1024 });
     for (let row = 0; row < 10; row++) await engine.write([putRow(row, Buffer.alloc(40_000, row))], SYNCED);
     await engine.close();
     const { file, fileBytes } = await readManifest(path);
     await pad(file, fileBytes);
-    ({ engine } = await openEngineDirectory(path));
+    engine = await openEngineDirectory(path);
     for (let row = 0; row < 10; row++)
       assert.deepEqual(await engine.get(rowKey(row)), Buffer.alloc(40_000, row));
     await engine.close();

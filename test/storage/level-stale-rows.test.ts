@@ -146,8 +146,8 @@ test('a key that an earlier release left split stays correct when LevelDB separa
   const key = await writeSplitDatabase(path);
   const repaired: number[] = [];
   const onRepaired = (rows: number): void => void repaired.push(rows);
-  await (await openEngineDirectory(path, { onRepaired })).engine.close();
-  await (await openEngineDirectory(path, { onRepaired })).engine.close();
+  await (await openEngineDirectory(path, { onRepaired })).close();
+  await (await openEngineDirectory(path, { onRepaired })).close();
   assert.equal(repaired.length, 1, 'only the first startup repairs');
   await invert(path, key);
   assert.equal(await rawVersion(path, key), VERSIONS);
@@ -163,7 +163,7 @@ test('a key that already reads stale is repaired at startup', async (t) => {
   const key = await writeSplitDatabase(path);
   await invert(path, key);
   assert.ok((await rawVersion(path, key))! < VERSIONS, 'LevelDB returns an overwritten value');
-  const { engine } = await openEngineDirectory(path);
+  const engine = await openEngineDirectory(path);
   const values = await engine.getMany(Array.from({ length: ROWS }, (_, row) => rowKey(row)));
   await engine.close();
   assert.deepEqual(

@@ -36,7 +36,7 @@ export interface EmptyDisk {
 export async function createDisk(directory: string): Promise<EmptyDisk> {
   const files = nodeFiles(directory);
   await files.createDirectory('.');
-  return { files, engine: (await openEngineDirectory(join(directory, 'engine'))).engine };
+  return { files, engine: await openEngineDirectory(join(directory, 'engine')) };
 }
 
 export class Workspace implements LoaderDeps {

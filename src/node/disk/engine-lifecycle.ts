@@ -1,11 +1,9 @@
 /**
- * Lifecycle of a node's storage engine: the engine is opened in its own thread if its directory is intact, replaced
- * if it is corrupt, and scrubbed while it runs.
+ * Lifecycle of a node's storage engine: the engine is opened in its own thread if its directory is intact, and
+ * replaced if it is corrupt.
  *
- * The table files (SSTables) of a large engine are verified in the background after it has opened:
- * one at a time, and each only once. Tables written by this process are not verified. A corrupt block stops
- * the process. The next startup then verifies all tables and removes the bad blocks
- * (`node/disk/engine-repair.ts`).
+ * A corrupt block in a table file stops the process (`storage/engine/level-scrub.ts`). The next startup then verifies
+ * all tables and removes the bad blocks (`node/disk/engine-repair.ts`).
  */
 
 import { writeFileSync } from 'node:fs';
@@ -14,12 +12,9 @@ import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import type { Env } from '../../runtime/env.js';
-import type { Job } from '../../runtime/jobs/job.js';
 import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
-import { isCorruption } from '../../storage/corruption.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { quarantineEngine } from '../../storage/engine/engine-directory.js';
-import { checkTableFile } from '../../storage/engine/level-check.js';
 import { lowerCompactionPriority } from '../../storage/engine/level-process.js';
 import type { Files } from '../../storage/files.js';
 import { openThreadedEngine } from '../../storage/thread/threaded-engine.js';
@@ -55,21 +50,10 @@ export function createEngineOpener(
   fatal: (error: unknown) => void,
 ): EngineOpener {
   const path = join(dataDir, 'engine');
-  let scrubJob: Job | undefined;
-  const scrubTables = (names: readonly string[]): void => {
-    scrubJob?.cancel();
-    scrubJob = env.jobs.open({ kind: 'scrub', subject: 'table files' });
-    scrubJob
-      .run((job) => scrub(env, path, names, job))
-      .catch((error) => {
-        if (isCorruption(error)) env.log.error('the storage engine is corrupt', { damage: error.message });
-        fatal(error);
-      });
-  };
   const open = (owner: ValueLogOwner, isSuspect: boolean): Promise<Engine> => {
     const workerData: StorageThreadData = { dataDir, options, valueLog: owner.settings, isSuspect };
     const thread = startThread(workerData);
-    return openThreadedEngine(thread, { ...owner, env, files, layout: ROW_LAYOUT, path, scrubTables, fatal });
+    return openThreadedEngine(thread, { ...owner, env, files, layout: ROW_LAYOUT, path, fatal });
   };
   let priorityLowered: Promise<void> | undefined;
   return {
@@ -90,7 +74,6 @@ export function createEngineOpener(
       return engine;
     },
     replaceEngine: async (owner) => {
-      scrubJob?.cancel();
       env.log.warn('moved the corrupt storage engine to a quarantine directory', {
         folder: await quarantineEngine(path),
       });
@@ -104,16 +87,6 @@ function startThread(workerData: StorageThreadData): Worker {
   setFlagsFromString(`--max-semi-space-size=${THREAD_SEMI_SPACE_MIB}`);
   setFlagsFromString('--initial-old-space-size=0');
   return new Worker(new URL('./storage-thread.js', import.meta.url), { workerData });
-}
-
-async function scrub({ log }: Env, path: string, tables: readonly string[], job: Job): Promise<void> {
-  for (const name of tables) {
-    await checkTableFile(join(path, name));
-    job.progress(job.done + 1, tables.length);
-    await job.yield();
-  }
-  if (tables.length > 0)
-    log.info('engine scrub finished; all table files are intact', { tables: tables.length });
 }
 
 async function exists(path: string): Promise<boolean> {

@@ -17,8 +17,8 @@ import { SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data
 
 const { dataDir, options, valueLog, isSuspect } = workerData as StorageThreadData;
 
-async function openDatabase({ log }: Env, host: Host, suspect: boolean): Promise<Engine> {
-  const { engine, unchecked } = await openEngineDirectory(join(dataDir, 'engine'), {
+function openDatabase({ log }: Env, host: Host, suspect: boolean): Promise<Engine> {
+  return openEngineDirectory(join(dataDir, 'engine'), {
     ...options,
     suspect,
     owner: host.database,
@@ -34,8 +34,6 @@ async function openDatabase({ log }: Env, host: Host, suspect: boolean): Promise
         },
       ),
   });
-  host.scrubTables(unchecked);
-  return engine;
 }
 
 new EngineServer(parentPort!, async (host) => {

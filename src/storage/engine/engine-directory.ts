@@ -27,18 +27,16 @@ const CHECKED_AT_START_BYTES = 256 * 1024 * 1024;
 const QUARANTINE_INFIX = '.damaged-';
 
 /**
- * Verifies and opens the engine, and returns it with the table files that remain to be verified. Rejects with
- * a `CorruptionError` that names the corrupt file. With `suspect`, all table files are verified first,
- * however long that takes.
+ * Verifies and opens the engine. Rejects with a `CorruptionError` that names the corrupt file. With `suspect`, all
+ * table files are verified first, however long that takes.
  */
 export async function openEngineDirectory(
   path: string,
   options: LevelEngineOptions & { readonly suspect?: boolean } = {},
-): Promise<{ readonly engine: Engine; readonly unchecked: readonly string[] }> {
+): Promise<Engine> {
   const bytes = await tableBytes(path);
   const checkAll = options.suspect === true || bytes <= CHECKED_AT_START_BYTES;
-  const { tables, manifest } = await inspectLevelDirectory(path, { tables: checkAll });
-  const unchecked = checkAll ? [] : tables;
+  const { manifest } = await inspectLevelDirectory(path, { tables: checkAll });
   // If the tables are already large, call `onLargeTables` before any of them is opened, and not again
   // afterward.
   const hasLargeTables = bytes > MAPPED_BYTES_MAX;
@@ -49,8 +47,13 @@ export async function openEngineDirectory(
     if (isOversized && !(await isLevelLocked(path))) await rewriteManifest(manifest);
     const suspectKeys = manifest === undefined ? [] : await findSuspectKeys(path, manifest);
     const onLargeTables = hasLargeTables ? undefined : options.onLargeTables;
-    const engine = await openLevelEngine(path, { ...options, onLargeTables, suspectKeys, tableBytes: bytes });
-    return { engine, unchecked };
+    return await openLevelEngine(path, {
+      ...options,
+      onLargeTables,
+      suspectKeys,
+      tableBytes: bytes,
+      hasUncheckedTables: !checkAll,
+    });
   } catch (error) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
     const message = cause instanceof Error ? cause.message : String(cause);

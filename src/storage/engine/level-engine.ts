@@ -17,6 +17,7 @@
  * Recovered data needs no workaround to be durable. When LevelDB opens a database, it converts the old log
  * into a table file, and syncs it together with the MANIFEST (`reuse_logs` is off).
  */
+
 import { access, mkdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -44,6 +45,7 @@ import {
 } from './level-files.js';
 import { DeletedRanges } from './level-reclaim.js';
 import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
+import { TableScrub } from './level-scrub.js';
 import { LevelSnapshots } from './level-snapshots.js';
 import { parseLevelStats } from './level-stats.js';
 import { ReadBatcher } from './read-batcher.js';
@@ -73,6 +75,8 @@ export interface LevelEngineOptions extends TableLimits {
   readonly writeBufferBytes?: number;
   /** The total size of the existing table files. */
   readonly tableBytes?: number;
+  /** True if their checksums must be verified as soon as possible. */
+  readonly hasUncheckedTables?: boolean;
   /**
    * Called once, when the table files exceed `MAPPED_BYTES_MAX`. Later writes wait for the returned promise,
    * which must resolve.
@@ -177,6 +181,7 @@ class LevelEngine implements Engine {
   private snapshots: LevelSnapshots;
   private readonly files: LevelFiles;
   private readonly deleted: DeletedRanges;
+  private readonly scrub: TableScrub;
   private tableOptions: TableOptions;
   private readonly writeBufferBytes: number;
   private onLargeTables: (() => Promise<void>) | undefined;
@@ -202,6 +207,7 @@ class LevelEngine implements Engine {
   ) {
     this.deleted = new DeletedRanges(join(database.location, 'DELETED'));
     this.tableOptions = tableOptionsFor(options.tableBytes ?? 0, options);
+    this.scrub = new TableScrub(database, !options.hasUncheckedTables);
     this.onLargeTables = options.onLargeTables;
     this.writeBufferBytes = memtableBytes(options);
     this.files = new LevelFiles(database.location, options.logFileBytesMax ?? LOG_FILE_BYTES_MAX);
@@ -272,10 +278,14 @@ class LevelEngine implements Engine {
 
   reclaimSpace(scope: ReclaimScope): Promise<boolean> {
     return this.runExclusive(async () => {
-      if (scope === 'all') this.deleted.addUnknown({ first: FIRST_KEY, last: LAST_KEY });
+      if (scope === 'all') {
+        this.deleted.addUnknown({ first: FIRST_KEY, last: LAST_KEY });
+        this.scrub.start(true);
+      }
       if (scope === 'worthwhile') await this.review();
       else if (scope !== 'scheduled') this.deleted.startPasses();
       this.refreshStats();
+      if ((this.scrub.isUrgent || !this.deleted.hasPasses) && (await this.scrub.step())) return true;
       if (!this.deleted.hasPasses || !(await this.hasSpaceToFlush())) return false;
       const { first, last } = await this.deleted.takeSlice(this.approximateSize);
       // `compactRange` decides which levels to visit before it flushes the memtable, and would miss the table
@@ -293,6 +303,7 @@ class LevelEngine implements Engine {
     if (isIdle && this.unflushedBytes >= IDLE_FLUSH_BYTES_MIN && (await this.hasSpaceToFlush()))
       await this.flush();
     this.reviewedBytes = this.unflushedBytes;
+    this.scrub.startIfDue();
     await this.deleted.startWorthwhilePasses(this.approximateSize);
   }
 

@@ -16,7 +16,6 @@ const NO_KEY = Buffer.alloc(0);
 export interface Host extends Omit<ValueLogOwner, 'settings'> {
   readonly log: Log;
   readonly database: DatabaseOwner;
-  scrubTables(names: readonly string[]): void;
   removeFile(path: string): Promise<void>;
 }
 
@@ -52,7 +51,6 @@ export class EngineServer implements ThreadCalls {
         onRepaired: () => channel.notify('onRepaired'),
       },
       mayCreate: () => this.mayCreate,
-      scrubTables: (names) => channel.notify('scrubTables', names),
       removeFile: (path) => channel.call('removeFile', path),
     });
     return this.stats();

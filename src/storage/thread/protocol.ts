@@ -45,8 +45,6 @@ export interface ThreadCalls {
 export interface HostCalls {
   openDatabase(options: DatabaseOptions): Promise<void>;
   closeDatabase(): Promise<void>;
-  /** Passes on the table files that were not verified when the database was opened. */
-  scrubTables(names: readonly string[]): void;
   removeFile(path: string): Promise<void>;
   onUnreadableRow(call: { readonly key: string; readonly error: ErrorCopy }): void;
   onRepaired(): void;

@@ -38,7 +38,6 @@ const SLABS_PER_SLICE = 2;
 export interface ThreadedEngineDeps extends Omit<ValueLogDeps, 'settings' | 'readInline'> {
   /** The directory of the LevelDB database. */
   readonly path: string;
-  scrubTables(names: readonly string[]): void;
   fatal(error: Error): void;
 }
 
@@ -184,11 +183,10 @@ class ThreadedEngine implements Engine {
   }
 
   private hostCalls(): HostCalls {
-    const { env, files, listener, scrubTables } = this.deps;
+    const { env, files, listener } = this.deps;
     return {
       openDatabase: (options) => this.database.open(options),
       closeDatabase: () => this.database.close(),
-      scrubTables,
       removeFile: async (path) => {
         const number = parseValueFileName(basename(path));
         if (number !== undefined) await this.valueFiles.release(number);
