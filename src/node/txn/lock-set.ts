@@ -123,7 +123,7 @@ export class LockSet {
     const outcome = await this.deps.write(groupId, body);
     if (outcome.kind === 'rejected' && !hadLocks) this.lockedGroups.delete(groupId);
     if (outcome.kind !== 'done') return outcome;
-    // The slot is being restored (`bulk-load/fence.ts`).
+    // The slot is being restored (`bulk-load/fence.ts`), or has just found one of the keys corrupt.
     if (outcome.replies[0]!.kind === 'error') return { kind: 'rejected', reason: 'timeout' };
     const rows = arrayItems(outcome.replies[0]!);
     keysOfInternalCommand(command).forEach((key, i) => {

@@ -36,7 +36,7 @@ export const indexer: Indexer<Reply> = {
     let changes: PostingChange[] | undefined;
     for (const index of record.catalog.indexes) {
       if (!coversKey(index, name)) continue;
-      const oldValues = openIndexedDocument(index, before, name)?.values();
+      const oldValues = before && openIndexedDocument(index, before, name)?.values();
       const newValues = after && openIndexedDocument(index, after, name)?.values();
       if (oldValues === undefined && newValues === undefined) continue;
       changes ??= [];

@@ -227,8 +227,9 @@ export class EntryExecution<R> {
   }
 
   /**
-   * Skips a command or a whole transaction. Its client must still be waiting, so that no acknowledged write is dropped.
-   * If it concerns several keys, a replay on intact data would differ in intact keys, so backups must not use the log.
+   * Skips a command, a whole transaction, or the locking of a cross-slot one, which then aborts. Its client must still be
+   * waiting, so that no acknowledged write is dropped. If it concerns several keys, a replay on intact data would differ
+   * in intact keys, so backups must not use the log.
    */
   private trySkipCommand(): boolean {
     const { stateMachine, pipelinedReplies } = this;
@@ -237,6 +238,7 @@ export class EntryExecution<R> {
     if (this.hooks === undefined || corruptReply === undefined) return false;
     let hasOneKey = false;
     if (body?.kind === 'atomic') this.finishBody(body.commands.map(() => corruptReply));
+    else if (body?.kind === 'step' && body.command.kind === 'lock') this.finishBody([corruptReply]);
     else if (body?.kind === 'pipelined' && pipelinedReplies !== undefined) {
       const argv = body.commands[this.commandIndex]!;
       hasOneKey = stateMachine.keys(argv).length === 1 && stateMachine.undeclaredKeys?.(argv) === undefined;

@@ -23,6 +23,12 @@ export class IndexUpdater<R> {
     return new ReadView(this.state, 0, this.progress, 0);
   }
 
+  /** A blind write leaves the value of a string unread. No index needs it. */
+  private beforeWriteOf(name: string): ReadView | undefined {
+    const cached = this.state.lookUp(name);
+    return typeof cached === 'object' && cached.lacksValue ? undefined : this.before;
+  }
+
   /** Call it immediately before the transaction commits. */
   onCommit(record: Buffer, txn: WriteTxn): void {
     if (txn.isCleared) return txn.putInternal(INDEX_RECORD, this.indexer.onFlush(record));
@@ -31,7 +37,7 @@ export class IndexUpdater<R> {
     let needs: readonly PageNeed[] = [];
     txn.forEachWrittenKey((name) => {
       try {
-        const update = this.indexer.onWrite(record, name, this.before, txn);
+        const update = this.indexer.onWrite(record, name, this.beforeWriteOf(name), txn);
         if (update !== undefined) updates.push(update);
       } catch (error) {
         if (!(error instanceof PageFault)) throw error;
@@ -44,7 +50,7 @@ export class IndexUpdater<R> {
 
   /** Call it immediately before an expired key is removed. */
   onDelete(record: Buffer, name: string): void {
-    const update = this.indexer.onWrite(record, name, this.before, undefined);
+    const update = this.indexer.onWrite(record, name, this.beforeWriteOf(name), undefined);
     if (update !== undefined) this.state.postings.apply(update);
   }
 

@@ -82,8 +82,13 @@ export interface IndexCommandResult<R> {
  * because its postings still exist. Methods that take a view may throw `PageFault`.
  */
 export interface Indexer<R> {
-  /** Returns undefined if no index covers the key. `after` is undefined if the key is being deleted. */
-  onWrite(record: Buffer, name: string, before: View, after: View | undefined): KeyUpdate | undefined;
+  /** Returns undefined if no index covers the key. A view may be undefined if the key is not a document in it. */
+  onWrite(
+    record: Buffer,
+    name: string,
+    before: View | undefined,
+    after: View | undefined,
+  ): KeyUpdate | undefined;
   /** Returns the record of a slot whose keys and postings have all been removed. */
   onFlush(record: Buffer): Buffer;
   /** Returns the record of a slot whose indexes are dropped, and whose postings have yet to be removed. */

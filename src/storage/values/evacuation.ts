@@ -12,18 +12,29 @@ import { keyAfter } from '../engine/rows.js';
 import { getManyTolerantly, readStepTolerantly } from './background-reads.js';
 import { valueFilePath } from './block.js';
 import type { ValueLogDeps } from './options.js';
-import { BEYOND_ALL_KEYS, FIRST_DATA_KEY, parsePointer, type ValueFile } from './tree-rows.js';
+import {
+  BEYOND_ALL_KEYS,
+  FIRST_DATA_KEY,
+  parsePointer,
+  type ValueFile,
+  type ValuePointer,
+} from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
 import type { ValueReader } from './value-reader.js';
 import type { ValueWriter } from './value-writer.js';
 
 const STEP_ROWS = 1000;
+const FAILURES_MAX = 10_000;
 /** A bad sector can take seconds to fail, so a lost value is read again only once in this many reviews. */
 const REVIEWS_PER_RETRY = 30;
 
 interface Pass {
   readonly files: readonly ValueFile[];
   from: Buffer;
+  /** The numbers of the files that exist. */
+  readonly present: ReadonlySet<number>;
+  /** The reads that have failed, by their location. */
+  readonly failures: Map<string, Error>;
 }
 
 /** A readable value, and the pointer through which it was found. */
@@ -66,13 +77,27 @@ export class Evacuation {
       const file = pointer && pass.files.find(({ number }) => number === pointer.file);
       if (file === undefined) continue;
       bytes += pointer!.valueBytes;
-      const value = await this.read(key);
+      const value = await this.readInPass(pass, key, pointer!);
       if (value instanceof Error) this.blockers.set(file, key);
       else if (value !== undefined) survivors.push({ key, stored, value });
     }
     if (survivors.length > 0 && !(await this.writer.exclusive(() => this.rewrite(survivors)))) return false;
     pass.from = keyAfter(last);
     return true;
+  }
+
+  /** Like `read`, but tries a bad block or a missing file only once, however many rows point into it. */
+  private async readInPass(
+    { failures, present }: Pass,
+    key: Buffer,
+    { file, offset }: ValuePointer,
+  ): Promise<Buffer | undefined | Error> {
+    const location = present.has(file) ? `${file}:${offset}` : `${file}`;
+    const known = failures.get(location);
+    if (known !== undefined) this.deps.listener?.onUnreadableRow(key, known);
+    const value = known ?? (await this.read(key));
+    if (value instanceof Error && failures.size < FAILURES_MAX) failures.set(location, value);
+    return value;
   }
 
   /** If the value is lost, the reader notifies the listener. */
@@ -94,7 +119,7 @@ export class Evacuation {
     const due = [...files.corrupt].filter((file) => !this.blockers.has(file));
     if (due.length === 0) return undefined;
     await this.writer.exclusive(async () => due.includes(files.active!) && files.seal());
-    return { files: due, from: FIRST_DATA_KEY };
+    return { files: due, from: FIRST_DATA_KEY, present: await files.listPresent(), failures: new Map() };
   }
 
   /** Writes the values again, except those whose rows have changed in the meantime. */

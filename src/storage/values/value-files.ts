@@ -58,18 +58,23 @@ export class ValueFiles {
   /** Adopts the files that the tree lists, in ascending order, and deletes all others. */
   async recover(listed: readonly ValueFile[]): Promise<void> {
     for (const file of listed) this.add(file);
-    const names = await this.files.list(VALUES_DIRECTORY);
-    const present = new Set(names.flatMap((name) => parseValueFileName(name) ?? []));
+    const present = await this.listPresent();
     const last = listed.at(-1);
     this.active = last;
     const tail = last && (await this.read(last.number, last.lengthBytes - 1, 1).catch(catchCorruption));
-    if (names.length > 0) await this.readSuspects();
+    if (present.size > 0) await this.readSuspects();
     if (tail instanceof Error) await this.markSuspect(last!.number, tail);
     for (const { number } of listed)
       if (!present.has(number))
         await this.markSuspect(number, new CorruptionError(`${valueFilePath(number)} is missing`));
     for (const number of present)
       if (!this.byNumber.has(number)) await this.files.remove(valueFilePath(number));
+  }
+
+  /** Returns the numbers of the files in the directory. */
+  async listPresent(): Promise<ReadonlySet<number>> {
+    const names = await this.files.list(VALUES_DIRECTORY);
+    return new Set(names.flatMap((name) => parseValueFileName(name) ?? []));
   }
 
   /**

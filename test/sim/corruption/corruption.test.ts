@@ -248,3 +248,30 @@ for (const role of ['leader', 'follower'])
       await sim.wait('the merge', 100_000, () => sim.groupIds().length === 1);
       await run.assertRepaired();
     }));
+
+for (const command of ['RENAME doc{a} new{b}', 'RENAME old{b} doc{a}', 'MSETNX doc{a} 1 x{b} 2 y{b} 3'])
+  test(`${command} across slots fails alone if it is the first to meet a bad block in the only copy`, () =>
+    inCluster({ ...SINGLE, slots: 2 }, async (sim, run, call) => {
+      const machine = sim.machines[0]!;
+      await call(`SET doc{a} ${'v'.repeat(500)}`, 'SET old{b} 1');
+      await run.corruptValue(machine, sim.groupIds()[1]!, 'flip', 'doc{a}');
+      await run.restart(machine);
+      await call('DBSIZE');
+      await sim.scheduler.runUntil(sim.scheduler.nowUs + 2_000_000);
+      for (const slot of machine.node!.replicas.all) slot.unreadable.clear();
+      assert.match((await call(command))[0]!, CORRUPT);
+      assert.ok(machine.node!.replicas.get(sim.groupIds()[1]!)!.state.internal.get(SALVAGE_RECORD));
+      assert.deepEqual(await call('SET doc{a} new', 'GET old{b}'), ['OK', '1']);
+      await run.restart(machine);
+      assert.deepEqual(await call('RENAME doc{a} new{b}', 'GET new{b}'), ['OK', 'new']);
+    }));
+
+test('a corrupt string can be replaced although an index covers its name', () =>
+  inCluster(SINGLE, async (sim, run, call) => {
+    await call(CREATE_INDEX, `SET document ${'v'.repeat(500)}`);
+    await sim.scheduler.runUntil(sim.scheduler.nowUs + 2_000_000);
+    await run.corruptValue(sim.machines[0]!, sim.groupIds()[0]!, 'flip', 'document');
+    await run.restart(sim.machines[0]!);
+    assert.match((await call('GET document'))[0]!, CORRUPT);
+    assert.deepEqual(await call('SET document new', 'GET document'), ['OK', 'new']);
+  }));

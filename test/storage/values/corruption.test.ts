@@ -115,6 +115,16 @@ test('a missing file and a bad sector are corruption', async () => {
   }
 });
 
+test('all rows of a missing file are reported after one attempt to read it', async (t) => {
+  const { disk } = await withTwoFiles();
+  disk.files.lose(FIRST);
+  const engine = await disk.open();
+  const { mock } = t.mock.method(disk.files, 'openForReading');
+  await reclaim(engine, 'worthwhile');
+  assert.equal(disk.unreadable.size, 4);
+  assert.equal(mock.calls.filter(({ arguments: [path] }) => path === FIRST).length, 1);
+});
+
 test('a bad block that nothing points to is skipped by garbage collection and at startup', async () => {
   for (const restarts of [false, true]) {
     const { disk, engine } = await withTwoFiles();
