@@ -1,9 +1,12 @@
 /** Tests of a real node that has the only copy of its data: how it runs with corruption, and `talus salvage`. */
+
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, renameSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, beforeEach, test } from 'node:test';
+import { ClassicLevel } from 'classic-level';
 import type { KeyFinding, SalvageSummary } from '../../src/node/salvage/report.js';
+import { PAGE_AREA } from '../../src/slot/model/page-keys.js';
 import { runTalus } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
 import type { RespClient } from '../../testkit/resp-client.js';
@@ -192,14 +195,14 @@ test('without any binlog, salvage finds the slots of the checkpoints', async () 
 
 test('a backup stops at a corrupt value, and follows the salvaged data instead of replaying its old log', async () => {
   const location = join(cluster.directory, 'backup');
-  const backUp = (to = location) =>
-    cluster.talus('backup', to, '--cluster-token-file', join(cluster.dataDir, 'cluster-token'));
+  const backUp = (to = location, ...args: string[]) =>
+    cluster.talus('backup', to, ...args, '--cluster-token-file', join(cluster.dataDir, 'cluster-token'));
   await start();
   assert.equal((await backUp()).code, 0);
   await cluster.halt();
   flipValue(directory, VALUES, ODD_KEY);
   await start();
-  const failed = await backUp(`${location}-2`);
+  const failed = await backUp(location, '--full');
   assert.match(`${failed.code} ${failed.stderr}`, /^1 .*cannot copy slot \d of table "default": .*corrupt/s);
   assert.equal((await backUp()).code, 0);
   await cluster.halt();
@@ -207,4 +210,24 @@ test('a backup stops at a corrupt value, and follows the salvaged data instead o
   assert.match((await backUp()).stderr, /no restore points .* a salvage/);
   const { tables } = JSON.parse((await runTalus('backup', 'verify', location, '--json')).stdout);
   assert.equal(tables[0].keys, await client.query('DBSIZE'));
+});
+
+test('a page that has vanished without a bad checksum is reported by verify, restore and salvage', async () => {
+  const database = new ClassicLevel<Buffer>(join(directory, 'engine'), { keyEncoding: 'buffer' });
+  const rows = await database.keys().all();
+  const pages = rows.filter((row) => row.readUInt32BE() > 0 && row.readUInt16BE(4) >> 14 === PAGE_AREA >> 14);
+  await database.del(pages[pages.length >> 1]!);
+  await database.close();
+  await start();
+  const location = join(cluster.directory, 'incomplete');
+  const token = join(cluster.dataDir, 'cluster-token');
+  assert.equal((await cluster.talus('backup', location, '--cluster-token-file', token)).code, 0);
+  await cluster.halt();
+  const verified = await runTalus('backup', 'verify', location);
+  const restored = await runTalus('restore', location, '--data-dir', `${location}-restored`);
+  assert.deepEqual([verified.code, restored.code], [1, 2]);
+  for (const { stdout, stderr } of [verified, restored])
+    assert.match(stdout + stderr, /a part of key "list"/);
+  assert.equal((await salvageAndStart()).code, 2);
+  assert.deepEqual(await findMissingKeys(), ['list']);
 });

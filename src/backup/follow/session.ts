@@ -78,6 +78,7 @@ export class BackupSession {
   private readonly follower: LogFollower;
   private readonly droppedSinceMs = new WeakMap<TableHistory, number>();
   private readonly knownGaps: WeakSet<object>;
+  private isFullRequested = false;
 
   private constructor(
     private readonly options: SessionOptions,
@@ -124,6 +125,7 @@ export class BackupSession {
 
   /** Starts to replace all snapshots, or continues an interrupted attempt to do so. */
   requestFull(): void {
+    this.isFullRequested = true;
     this.journal.needsCheckpoint = true;
     for (const table of this.discovery.tables.filter(({ fullFrom }) => fullFrom === undefined)) {
       table.fullFrom = this.journal.catalog.nextSnapshot;
@@ -258,7 +260,7 @@ export class BackupSession {
     const backlog = { slots: 0, required: 0, useful: 0, hopeless: 0 };
     for (const table of this.discovery.tables) {
       const info = view.tableById(table.settings.tableId);
-      const waitingBefore = backlog.required + backlog.hopeless;
+      const before = { ...backlog };
       for (const { groupId } of info?.groups ?? []) {
         const group = ensureGroup(table, groupId);
         const need = policy.needOf(table, group, (other) => other !== groupId && copier.has(other));
@@ -271,11 +273,21 @@ export class BackupSession {
         else if (need === 'required') backlog.hopeless++;
         if (leader && caughtUp.has(table)) jobs[need].push({ table, group, nodes: [leader] });
       }
-      if (caughtUp.has(table) && backlog.required + backlog.hopeless === waitingBefore)
-        table.fullFrom = undefined;
+      if (caughtUp.has(table) && backlog.required === before.required)
+        this.endFull(table, backlog.hopeless > before.hopeless);
     }
     this.backlog = backlog;
     copier.schedule([...jobs.required, ...jobs.useful]);
+  }
+
+  /** A full backup that cannot be finished fails the run that asked for it, but not the later ones. */
+  private endFull(table: TableHistory, hasFailed: boolean): void {
+    if (table.fullFrom === undefined || (hasFailed && this.isFullRequested)) return;
+    table.fullFrom = undefined;
+    if (hasFailed)
+      this.options.note(
+        `an earlier full backup of table ${JSON.stringify(table.settings.name)} cannot be finished, so this backup is incremental; use --full again once the table is healthy`,
+      );
   }
 
   private explain(table: TableHistory, survey: Survey): string {

@@ -32,6 +32,7 @@ import type { PackReader } from '../catalog/packs.js';
 import type { TablePlan } from './plan.js';
 import { EMPTY_META, type RebuiltSlot, Replay } from './replay.js';
 import { ReplayedSlot } from './replayed-slot.js';
+import { findIncompleteValue } from './verify.js';
 import { createDisk, type EmptyDisk, Workspace } from './workspace.js';
 
 export interface RestoreRequest {
@@ -39,6 +40,8 @@ export interface RestoreRequest {
   readonly packs: PackReader;
   readonly plans: readonly TablePlan[];
   onSlot(plan: TablePlan, slot: RebuiltSlot): void;
+  /** Reports a corrupt key. The restore continues, so that the other keys can be salvaged. */
+  onCorruption(problem: string): void;
 }
 
 const TLS_NOTE =
@@ -122,6 +125,8 @@ async function restoreTable(
     hasOriginalLayout &&=
       !rebuilt.wasSplitOrMerged && isSameInterval(rebuilt.interval, intervalOf(table, slot));
     if (rebuilt.restoreId !== undefined) table.restoreId = rebuilt.restoreId;
+    const problem = await findIncompleteValue(rebuilt);
+    if (problem !== undefined) request.onCorruption(problem);
     pushAll(records, await createReplica(rebuilt, table, slot++));
     request.onSlot(plan, rebuilt);
   }

@@ -1,4 +1,5 @@
 /** Rebuilds a table a few slots at a time in temporary storage, so that no disk needs room for all of it. */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Env } from '../../runtime/env.js';
@@ -7,6 +8,7 @@ import type { PackReader } from '../catalog/packs.js';
 import type { SlotPlan, TablePlan } from './plan.js';
 import { lineageOf, Replay } from './replay.js';
 import type { RestoredTable } from './restored-table.js';
+import { findIncompleteValue } from './verify.js';
 import { createDisk, type EmptyDisk, Workspace } from './workspace.js';
 
 export interface Scratch {
@@ -35,7 +37,11 @@ export function rebuildTable(packs: PackReader, plan: TablePlan, scratch: Scratc
       const disk = await scratch.create();
       const workspace = await Workspace.open(scratch.env, disk);
       try {
-        yield* new Replay(workspace, packs, plan, batch).run();
+        for await (const slot of new Replay(workspace, packs, plan, batch).run()) {
+          const problem = await findIncompleteValue(slot);
+          if (problem !== undefined) throw new Error(problem);
+          yield slot;
+        }
       } finally {
         await workspace.close().finally(disk.remove);
       }

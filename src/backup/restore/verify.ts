@@ -1,11 +1,13 @@
 /** The checks of `talus backup verify`: of a slot that was rebuilt, and of every object in a backup location. */
 
 import { positionOfRow } from '../../slot/engine/range-mapped-engine.js';
-import { stateRange } from '../../slot/model/key-encoding.js';
+import { parseRecordKey, recordRangeEnd, stateRange } from '../../slot/model/key-encoding.js';
 import { PAGE_AREA } from '../../slot/model/page-keys.js';
 import { formatInterval, isByName, isWithin } from '../../slot/model/position.js';
-import { decodeRecord } from '../../slot/state/record-codec.js';
+import { decodeRecord, headRulesOutPages } from '../../slot/state/record-codec.js';
+import { hasAllPages } from '../../slot/state/values/page-check.js';
 import { readSteps } from '../../storage/engine/rows.js';
+import { quoted } from '../../util/quote.js';
 import { readManifest, toCatalog } from '../catalog/format-1.js';
 import { type Catalog, type GroupHistory, groupsOf } from '../catalog/history.js';
 import { CorruptObject, type PackReader, snapshotPackNames } from '../catalog/packs.js';
@@ -30,6 +32,23 @@ export async function checkSlot({ engine, stateId, meta, interval }: RestoredSlo
         throw new Error(`${slot} has a key of another slot`);
     }
   if (keys !== meta.keys) throw new Error(`${slot} has ${keys} keys instead of ${meta.keys}`);
+}
+
+/** Describes the first large value that lacks a page, if there is one. */
+export async function findIncompleteValue({ engine, stateId }: RestoredSlot): Promise<string | undefined> {
+  const records = {
+    from: stateRange(stateId).from,
+    to: recordRangeEnd(stateId),
+    headsOnly: 'ifEnough',
+  } as const;
+  for await (const rows of readSteps(engine.iterate(records), ROWS_PER_READ))
+    for (const [row, value] of rows)
+      if (!headRulesOutPages(value) && !(await hasAllPages(engine, stateId, decodeRecord(value))))
+        return (
+          `a part of key ${quoted(parseRecordKey(row).key)} was already lost when it was backed up; ` +
+          'use an earlier backup, or run talus salvage on a node that was restored from this one'
+        );
+  return undefined;
 }
 
 /** Checks the checksums of everything that any version of the catalog refers to. */

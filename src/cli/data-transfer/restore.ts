@@ -48,9 +48,13 @@ async function restoreCluster(
   const { restoreDirectory } = await import('../../backup/restore/data-directory.js');
   const job = await RestoreJob.plan(opened, await openInventory(opened), options);
   const { packs, plans, onSlot } = job;
+  const onCorruption = (problem: string): void => {
+    opened.note(problem);
+    process.exitCode = 2;
+  };
   // A partially restored directory is unusable and would block the next attempt.
   const notes = await undoOnFailure(
-    () => restoreDirectory({ env: opened.env, packs, plans, onSlot }, directory),
+    () => restoreDirectory({ env: opened.env, packs, plans, onSlot, onCorruption }, directory),
     () => contentsOf(directory).forEach(removeTree),
   );
   for (const text of notes) opened.note(text);

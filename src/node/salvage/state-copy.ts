@@ -4,6 +4,7 @@
  * A key is kept whole or not at all, because a value with a missing page would be a wrong value. The key count and
  * the expiry rows are derived from the keys that are kept, and the postings of the others are left out.
  */
+
 import { decodeIndexRecord, encodeIndexRecord } from '../../search/index/catalog.js';
 import { scannedFieldCount } from '../../search/index/definition.js';
 import {
@@ -29,9 +30,12 @@ import {
 import { containsKey } from '../../slot/model/position.js';
 import { decodeNumber, encodeNumber, GENERATION_OFFSET } from '../../slot/model/range-records.js';
 import { INDEX_RECORD, postingRange, userKeyOfPosting } from '../../slot/model/secondary-index.js';
+import type { KeyRecord } from '../../slot/model/txn.js';
 import type { LongString, PagedBody } from '../../slot/model/value-body.js';
 import { nextExpiryOf, pagedValueOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
+import { hasAllPages } from '../../slot/state/values/page-check.js';
+import { catchCorruption } from '../../storage/corruption.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { readFirstRows } from '../../storage/engine/rows.js';
 import { CORRUPT_VALUE } from '../../storage/values/background-reads.js';
@@ -135,7 +139,7 @@ export class StateCopy {
     const mayBeOutdated = await source.mayBeOutdated(row);
     // An outdated record does not match its pages, which may even belong to another key after a rename.
     if (paged !== undefined && mayBeOutdated) return this.report(key, 'lost');
-    if (paged !== undefined && (await this.lacksPages(paged))) {
+    if (paged !== undefined && (await this.lacksPages(record, paged))) {
       await output?.put(reclaimKey(this.stateId, paged.generation), EMPTY);
       return this.report(key, 'lost');
     }
@@ -146,7 +150,7 @@ export class StateCopy {
     if (expireAtMs !== undefined) await output?.put(expiryKey(this.stateId, expireAtMs, key), EMPTY);
   }
 
-  private async lacksPages(value: PagedBody | LongString): Promise<boolean> {
+  private async lacksPages(record: KeyRecord, value: PagedBody | LongString): Promise<boolean> {
     const { source } = this.deps;
     const { stateId } = this;
     const { generation } = value;
@@ -157,7 +161,8 @@ export class StateCopy {
     if (source.mayHaveGaps(range))
       for (let page = lastPageOf(value); page > 0; page--)
         if (await source.mayBeOutdated(pageKey(stateId, generation, page))) return true;
-    return this.hasNote('generation', reclaimKey(stateId, generation));
+    if (await this.hasNote('generation', reclaimKey(stateId, generation))) return true;
+    return (await hasAllPages(source.engine, stateId, record).catch(catchCorruption)) !== true;
   }
 
   /** Returns false if postings are missing. */

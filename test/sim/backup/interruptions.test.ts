@@ -86,6 +86,12 @@ test('a continuous backup outlasts a short failure, and gives up on a long one',
     await assert.rejects(done, /every backup has failed for 12 seconds: the disk is full/);
   }));
 
+test('a continuous backup exits at once if its first backup fails', () =>
+  backupCase({}, async (run) => {
+    run.onRequest = () => Promise.reject(new Error('access denied'));
+    await assert.rejects(run.start({ intervalMs: 500 }).done, { message: 'access denied' });
+  }));
+
 test('an unavailable slot fails the backup, but the other tables get their restore point', () =>
   backupCase({ replicas: 1, slots: 1 }, async (run) => {
     await run.createTable('orders');

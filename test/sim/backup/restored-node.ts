@@ -52,7 +52,13 @@ export async function restoreAndStart(backups: SimBackups, target: RestoreTarget
   const disk = emptyDisk();
   const keys = new Map<number, number>();
   const topology = await restoreNode(
-    { env, packs, plans, onSlot: (_, slot) => keys.set(slot.groupId, slot.meta.keys) },
+    {
+      env,
+      packs,
+      plans,
+      onCorruption: assert.fail,
+      onSlot: (_, slot) => keys.set(slot.groupId, slot.meta.keys),
+    },
     disk,
   );
   await writeIdentity(disk.files, topology);
