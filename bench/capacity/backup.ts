@@ -17,7 +17,7 @@ import { removeDirectory, temporaryDirectory } from '../../testkit/directories.j
 import { realEnv } from '../../testkit/real-env.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { OptionValues, parseArgs } from '../arguments.js';
-import { Report, type Verdict } from '../report.js';
+import { EXIT, Report, type Verdict } from '../report.js';
 
 const OPTIONS = {
   size: { type: 'string', default: '10GB' },
@@ -283,6 +283,8 @@ class BackupBench {
 
 export async function runBackup(args: readonly string[]): Promise<Verdict> {
   const bench = new BackupBench(new OptionValues(parseArgs({ args: [...args], options: OPTIONS }).values));
+  for (const name of ['SIGINT', 'SIGTERM'])
+    process.once(name, () => void bench.close().finally(() => process.exit(EXIT.fail)));
   await bench.run().finally(() => bench.close());
   return bench.report.finish();
 }

@@ -96,7 +96,7 @@ async function writeLarge(
 ): Promise<{ readonly keys: readonly string[]; readonly range: EngineRange }> {
   const keys = Array.from({ length: 300 }, (_, at) => `key:${1000 + at}`);
   await engine.write(
-    keys.map((key) => put(key, 'v'.repeat(2000))),
+    keys.map((key) => put(key, 'v'.repeat(5000))),
     synced,
   );
   return { keys, range: { from: Buffer.from('key:'), to: Buffer.from('key;') } };

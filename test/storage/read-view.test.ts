@@ -1,9 +1,11 @@
 /** Tests that a read view returns the rows of one point in time, despite concurrent writes. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import { recordKey, stateRange } from '../../src/slot/model/key-encoding.js';
+import { encodeRecord } from '../../src/slot/state/record-codec.js';
 import { ROW_LAYOUT } from '../../src/slot/state/row-layout.js';
 import { isCorruption } from '../../src/storage/corruption.js';
 import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
@@ -179,3 +181,26 @@ test('a corrupt old value fails the view and not the write that replaces it', as
   await engine.write([put(1, 0, 'new')], SYNCED);
   await assert.rejects(view.next(1), isCorruption);
 });
+
+for (const needsValues of [true, false])
+  test(`overwrites put a view into debt only if it needs their old values (${needsValues})`, async () => {
+    const engine = await RangeMappedEngine.open(await new ValueLogDisk(TINY_SETTINGS, ROW_LAYOUT).open());
+    const value = encodeRecord({ kind: 'string', value: Buffer.alloc(2 ** 20), expireAtMs: undefined });
+    const rows = Array.from({ length: 33 }, (_, row) => row);
+    await engine.write(
+      rows.map((row) => put(1, row, value)),
+      SYNCED,
+    );
+    const view = engine.openView(
+      { ...stateRange(1), ...(!needsValues && { headsOnly: 'ifEnough' }) },
+      undoSpace(),
+    );
+    assert.equal(view.debt(), 0);
+    await engine.write(
+      rows.map((row) => remove(1, row)),
+      SYNCED,
+    );
+    assert.equal(view.debt().toFixed(3), needsValues ? '1.000' : '0.000');
+    assert.equal((await readRemaining(view)).length, rows.length);
+    assert.ok(view.debt() < 1);
+  });

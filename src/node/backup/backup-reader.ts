@@ -70,6 +70,7 @@ export class BackupReader implements SlotReader {
       ...BACKUP_JOB,
       subject: `group ${groupId}`,
       limit: settings.snapshot,
+      debt: view.rows.debt,
     });
     const chunker = new RowChunker(settings.snapshot.chunkBytes);
     try {

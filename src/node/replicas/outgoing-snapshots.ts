@@ -150,7 +150,7 @@ export class OutgoingSnapshots<R> {
     const sender: SnapshotSender = new SnapshotSender({
       env,
       settings,
-      job: this.openJob(slot, () => sender.bytes),
+      job: this.openJob(slot, () => sender),
       transferId,
       groupId,
       from: memberId,
@@ -175,7 +175,7 @@ export class OutgoingSnapshots<R> {
   }
 
   /** A transfer is in vain if the log outgrows what is retained for it, so it runs at full speed from half of that. */
-  private openJob({ descriptor, logRetention }: Slot<R>, sentBytes: () => number): Job {
+  private openJob({ descriptor, logRetention }: Slot<R>, sender: () => SnapshotSender): Job {
     const { env, settings } = this.deps;
     const { appendedBytes } = logRetention;
     return env.jobs.open({
@@ -183,11 +183,12 @@ export class OutgoingSnapshots<R> {
       subject: `group ${descriptor.groupId}`,
       limit: settings,
       urgentAfterMs: URGENT_AFTER_MS,
-      debt: () =>
-        Math.min(
-          1,
-          (2 * (logRetention.appendedBytes - appendedBytes)) / (settings.logBytesMax + sentBytes() + 1),
-        ),
+      debt: () => {
+        const { bytes, view } = sender();
+        const logDebt =
+          (2 * (logRetention.appendedBytes - appendedBytes)) / (settings.logBytesMax + bytes + 1);
+        return Math.max(Math.min(1, logDebt), view?.rows.debt() ?? 0);
+      },
     });
   }
 

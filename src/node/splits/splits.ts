@@ -123,7 +123,11 @@ async function countMovingKeys(
     else undo.release();
   });
   if (ownership.splitKeyCounter !== keyCounter) return undefined;
-  const job = env.jobs.open({ ...SPLIT_JOB, subject: `group ${slot.descriptor.groupId}` });
+  const job = env.jobs.open({
+    ...SPLIT_JOB,
+    debt: keyCounter.debt,
+    subject: `group ${slot.descriptor.groupId}`,
+  });
   job.total = slot.state.keys;
   const isComplete = await keyCounter.run(job).catch(slot.unreadable.onReadFailed);
   return isComplete ? keyCounter : undefined;

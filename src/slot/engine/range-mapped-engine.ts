@@ -37,7 +37,12 @@ import {
   type ReclaimScope,
   type WriteOptions,
 } from '../../storage/engine/engine.js';
-import { ReadViews, type UndoSpace, type ViewableEngine } from '../../storage/engine/read-view.js';
+import {
+  ReadViews,
+  type UndoSpace,
+  type ViewableEngine,
+  type ViewIterator,
+} from '../../storage/engine/read-view.js';
 import { getNow, rangesOverlap, readAllRows } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import { ByteReader, ByteWriter, toLatin1 } from '../../util/bytes.js';
@@ -164,10 +169,10 @@ export class RangeMappedEngine implements ViewableEngine {
     return this.iterateMapped(this.engine, range);
   }
 
-  openView(range: EngineRange, undo: UndoSpace): EngineIterator {
+  openView(range: EngineRange, undo: UndoSpace): ViewIterator {
     const view = this.views.open(undo);
     const rows = this.iterateMapped(view, range);
-    return { next: (count) => rows.next(count), close: async () => view.close() };
+    return { next: (count) => rows.next(count), close: async () => view.close(), debt: () => view.debt };
   }
 
   private iterateMapped(source: Pick<Engine, 'iterate'>, range: EngineRange): EngineIterator {

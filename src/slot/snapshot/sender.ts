@@ -21,7 +21,7 @@ import { type Env, pause, type Timer } from '../../runtime/env.js';
 import { type Job, JobCanceled } from '../../runtime/jobs/job.js';
 import { isCorruption } from '../../storage/corruption.js';
 import type { EngineIterator } from '../../storage/engine/engine.js';
-import { type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
+import { type ViewableEngine, ViewExpired, type ViewIterator } from '../../storage/engine/read-view.js';
 import { invariant } from '../../util/assert.js';
 import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import type { StoredState } from '../checkpoint/stored-states.js';
@@ -53,7 +53,7 @@ export interface SnapshotSettings {
 export interface SnapshotView {
   readonly stateId: number;
   readonly meta: StateMeta;
-  readonly rows: EngineIterator;
+  readonly rows: ViewIterator;
 }
 
 export interface SnapshotSenderDeps {
@@ -85,6 +85,7 @@ class TransferAborted extends Error {
 
 export class SnapshotSender {
   bytes = 0;
+  view: SnapshotView | undefined;
   /**
    * Index of the snapshot's last entry, known once the view is open. Later entries must be retained in the
    * log.
@@ -108,10 +109,9 @@ export class SnapshotSender {
    * cannot be read.
    */
   async run(): Promise<boolean> {
-    let view: SnapshotView | undefined;
     try {
-      view = await this.deps.openView();
-      await this.transfer(view);
+      this.view = await this.deps.openView();
+      await this.transfer(this.view);
       return true;
     } catch (error) {
       if (error instanceof ViewExpired || error instanceof JobCanceled) this.cancel(error.message);
@@ -121,7 +121,7 @@ export class SnapshotSender {
     } finally {
       this.deps.job.end();
       this.timeoutTimer?.cancel();
-      await view?.rows.close();
+      await this.view?.rows.close();
     }
   }
 
@@ -244,7 +244,7 @@ export async function openSnapshotView(
     };
     return {
       ...stored,
-      rows: { next: (count) => rows.next(count).catch(onFailed), close: () => rows.close() },
+      rows: { ...rows, next: (count) => rows.next(count).catch(onFailed) },
     };
   });
 }

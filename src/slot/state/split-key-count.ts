@@ -15,8 +15,12 @@
  */
 
 import { type Job, JobCanceled } from '../../runtime/jobs/job.js';
-import type { EngineIterator } from '../../storage/engine/engine.js';
-import { type UndoSpace, type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
+import {
+  type UndoSpace,
+  type ViewableEngine,
+  ViewExpired,
+  type ViewIterator,
+} from '../../storage/engine/read-view.js';
 import { readSteps } from '../../storage/engine/rows.js';
 import { parseRecordKey, recordRangeEnd, recordRangeStart, toKeyName } from '../model/key-encoding.js';
 import { isBefore, isByName, type Position } from '../model/position.js';
@@ -24,7 +28,7 @@ import { type CachedRecord, type CompactRecord, generationOf, hashSlotOf } from 
 import { decodeRecord, headRulesOutPages } from './record-codec.js';
 
 /** Number of rows to read at a time, so that others can use the engine in between. */
-const ROWS_PER_READ = 200;
+const ROWS_PER_READ = 500;
 
 export class SplitKeyCounter {
   /** Number of keys that the new slot would get. */
@@ -40,7 +44,7 @@ export class SplitKeyCounter {
    * True if the count was canceled, for example because the state was replaced. The result is then invalid.
    */
   isCanceled = false;
-  private rows: EngineIterator | undefined;
+  private rows: ViewIterator | undefined;
 
   /** `splitKey` is the first position that moves to the new slot. */
   constructor(readonly splitKey: Position) {}
@@ -55,6 +59,8 @@ export class SplitKeyCounter {
     // Reading every value from the value log would take a random read per key.
     this.rows = engine.openView({ ...records, headsOnly: 'ifEnough' }, undo);
   }
+
+  readonly debt = (): number => this.rows?.debt() ?? 0;
 
   cancel(): void {
     this.isCanceled = true;

@@ -38,12 +38,20 @@ export interface UndoSpace {
   release(): void;
 }
 
+export interface ViewIterator extends EngineIterator {
+  /**
+   * The `JobSpec.debt` of the reader, from 0 to 1. An open view makes writes copy their old values, so a reader that
+   * rests for their sake only adds to their work.
+   */
+  debt(): number;
+}
+
 /** An engine that also supports point-in-time scans. */
 export interface ViewableEngine extends Engine {
   /**
    * Iterates forward over the rows as they are now. No write to the range may be in flight during this call.
    */
-  openView(range: EngineRange, undo: UndoSpace): EngineIterator;
+  openView(range: EngineRange, undo: UndoSpace): ViewIterator;
 }
 
 /** The view can no longer provide its point in time. The reader must start over with a new view. */
@@ -63,6 +71,9 @@ interface Step {
 const LOOKUP_ROWS = 256;
 /** Undo rows beyond this size are written ahead of their batch. Small deletions can have large old values. */
 const UNDO_BYTES_MAX = 4 * 1024 * 1024;
+/** The debt is 1 once the undo rows exceed this size by this share of the bytes that the view has returned. */
+const DEBT_BYTES_MIN = 32 * 1024 * 1024;
+const DEBT_SHARE = 0.1;
 const ABSENT = Buffer.from([0]);
 const PRESENT = Buffer.from([1]);
 /**
@@ -119,6 +130,8 @@ export class ReadView {
   /** The part of each range that has not been read yet. */
   private readonly unread: { from: Buffer; readonly to: Buffer }[] = [];
   private undoBytes = 0;
+  private readBytes = 0;
+  private needsValues = false;
   /** Set when the view has ended. Its iterators reject with this error from then on. */
   private failure: unknown;
 
@@ -127,6 +140,10 @@ export class ReadView {
     readonly undo: UndoSpace,
     private readonly onEnd: () => void,
   ) {}
+
+  get debt(): number {
+    return Math.min(1, this.undoBytes / (DEBT_BYTES_MIN + DEBT_SHARE * this.readBytes));
+  }
 
   /**
    * Adds a range to the view. All ranges must be added before the next write. Closing any iterator closes the
@@ -137,11 +154,13 @@ export class ReadView {
     invariant(!isBackwards && !keysOnly, 'a view does not support reverse or keys-only iteration');
     const unread = { from, to };
     this.unread.push(unread);
+    this.needsValues ||= range.headsOnly === undefined;
     return {
       next: async (count) => {
         while (Buffer.compare(unread.from, to) < 0) {
           const { rows, end } = await this.readStep({ ...range, ...unread }, count);
           unread.from = end;
+          for (const [key, value] of rows) this.readBytes += key.length + value.length;
           if (rows.length > 0) return rows;
         }
         return [];
@@ -163,7 +182,7 @@ export class ReadView {
     if (keys.length === 0 || this.failure !== undefined) return [];
     const undoKeys = keys.map((key) => this.undoKey(key));
     const values = await this.engine
-      .getMany(keys.concat(undoKeys))
+      .getMany(keys.concat(undoKeys), { forOverwrite: !this.needsValues })
       .catch((error: unknown) => this.end(error));
     if (values === undefined || this.failure !== undefined) return [];
     const rows: Row[] = this.undoBytes === 0 ? [[this.undoKey(FENCE), ABSENT]] : [];
@@ -190,7 +209,11 @@ export class ReadView {
   private async readStep(range: EngineRange, count: number): Promise<Step> {
     const live = await this.readOnce(range, count);
     if (this.undoBytes === 0) return live;
-    const undo = await this.readUndoRows({ from: range.from, to: live.end }, count);
+    const undo = await this.readOnce(
+      { from: this.undoKey(range.from), to: this.undoKey(live.end) },
+      count,
+      true,
+    );
     const { length } = this.undo.prefix;
     const end = undo.end.subarray(length);
     const originals = undo.rows.map(
@@ -201,32 +224,21 @@ export class ReadView {
     return rows.length > count ? { rows: rows.slice(0, count), end: rows[count]![0] } : { rows, end };
   }
 
-  /**
-   * Reads up to about `count` undo rows. It takes two steps, because a single step does not show whether it
-   * has reached the end of the range.
-   */
-  private async readUndoRows({ from, to }: EngineRange, count: number): Promise<Step> {
-    const range = { from: this.undoKey(from), to: this.undoKey(to) };
-    const first = await this.readOnce(range, count);
-    if (first.end.equals(range.to)) return first;
-    const second = await this.readOnce({ ...range, from: first.end }, 1);
-    return { rows: first.rows.concat(second.rows), end: second.end };
-  }
-
-  /** Reads one step from the engine. */
-  private async readOnce(range: EngineRange, count: number): Promise<Step> {
+  /** Reads one step from the engine. With `looksAhead`, it also finds out whether the range ends there. */
+  private async readOnce(range: EngineRange, count: number, looksAhead = false): Promise<Step> {
     const iterator = this.engine.iterate(range);
     try {
       const rows = await iterator.next(count);
+      const isLast = rows.length === 0 || (looksAhead && (await iterator.next(1)).length === 0);
       if (this.failure !== undefined) throw this.failure;
-      return { rows, end: rows.length === 0 ? range.to : keyAfter(rows.at(-1)![0]) };
+      return { rows, end: isLast ? range.to : keyAfter(rows.at(-1)![0]) };
     } catch (error) {
       if (!(error instanceof EngineReopened)) throw error;
     } finally {
       await iterator.close();
     }
     // Undo rows survive a reopen of the engine, so the step can simply be retried.
-    return this.readOnce(range, count);
+    return this.readOnce(range, count, looksAhead);
   }
 
   private isUnread(key: Buffer): boolean {

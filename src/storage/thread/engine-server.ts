@@ -9,7 +9,7 @@ import { Channel, type Port } from './channel.js';
 import { decodeRange, type HostCalls, type Step, type ThreadCalls } from './protocol.js';
 
 /** A step ends once it has this many bytes. */
-const STEP_BYTES = 256 * 1024;
+const STEP_BYTES = 1024 * 1024;
 const NO_KEY = Buffer.alloc(0);
 
 /** The host, as the engine sees it. */
@@ -59,7 +59,7 @@ export class EngineServer implements ThreadCalls {
   async getMany({ keys, options }: Call<'getMany'>): Promise<readonly Uint8Array[]> {
     const slabs = new Slabs();
     for (const value of await this.engine.getMany(keys.map(fromLatin1), options)) slabs.addRow(NO_KEY, value);
-    return slabs.contents();
+    return lend(slabs);
   }
 
   /** Joins the engine's short steps, because each call costs the host an iteration of its event loop. */
@@ -81,7 +81,7 @@ export class EngineServer implements ThreadCalls {
     } finally {
       await iterator.close();
     }
-    return { slabs: slabs.contents(), valueBytes, isLast };
+    return { slabs: lend(slabs), valueBytes, isLast };
   }
 
   async approximateSize(range: Call<'approximateSize'>): Promise<number> {
@@ -123,4 +123,10 @@ export class EngineServer implements ThreadCalls {
   close(): Promise<void> {
     return this.engine.close();
   }
+}
+
+/** Returns the rows of a reply, and reuses their buffers once the channel has copied them. */
+function lend(slabs: Slabs): readonly Uint8Array[] {
+  setImmediate(() => slabs.release());
+  return slabs.contents();
 }

@@ -14,7 +14,7 @@ import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-ro
 import type { ValueFiles } from './value-files.js';
 
 /** One step of a scan ends after this many bytes of values. */
-const STEP_BYTES = 256 * 1024;
+const STEP_BYTES = 1024 * 1024;
 /** Pointers beyond `STEP_BYTES` are read in vain, so a step that may find pointers requests few rows. */
 const STEP_ROWS_MAX = 256;
 /** Blocks are identified by one number: the file number times this, plus the offset. */
