@@ -109,7 +109,8 @@ export interface CorruptReplicasDeps {
 export class CorruptReplicas {
   /** True if the node started without the descriptors of some members, whose removal it therefore cannot follow. */
   private hadMissingMembers = false;
-  private readonly byGroup = new Map<number, CorruptReplica>();
+  /** A group has several if the binlog has lost the tombstone of an earlier member. The newest comes last. */
+  private readonly byGroup = new Map<number, readonly CorruptReplica[]>();
 
   constructor(
     private readonly deps: CorruptReplicasDeps,
@@ -117,7 +118,7 @@ export class CorruptReplicas {
   ) {}
 
   get all(): Iterable<CorruptReplica> {
-    return this.byGroup.values();
+    return [...this.byGroup.values()].flat();
   }
 
   get size(): number {
@@ -125,12 +126,13 @@ export class CorruptReplicas {
   }
 
   get(groupId: number): CorruptReplica | undefined {
-    return this.byGroup.get(groupId);
+    return this.byGroup.get(groupId)?.at(-1);
   }
 
   add(replica: CorruptReplica): void {
     this.retired.add(replica.descriptor);
-    this.byGroup.set(replica.descriptor.groupId, replica);
+    const { groupId } = replica.descriptor;
+    this.byGroup.set(groupId, [...(this.byGroup.get(groupId) ?? []), replica]);
     const fields = {
       ...logFields(replica.descriptor),
       replicaId: replica.replicaId,
@@ -141,7 +143,7 @@ export class CorruptReplicas {
 
   /** Destroys the replica unless it has already been destroyed. */
   async destroyIfPresent(replica: CorruptReplica): Promise<void> {
-    if (this.get(replica.descriptor.groupId) === replica) await this.destroy(replica);
+    if (this.byGroup.get(replica.descriptor.groupId)?.includes(replica)) await this.destroy(replica);
   }
 
   /**
@@ -153,7 +155,10 @@ export class CorruptReplicas {
     env.log.info('removed corrupt replica', logFields(descriptor));
     await binlog.append([{ kind: 'tombstone', replicaId, tombstone: encodeDescriptor(descriptor) }]);
     await corruptionLog?.remove(replicaId);
-    this.byGroup.delete(descriptor.groupId);
+    const others =
+      this.byGroup.get(descriptor.groupId)?.filter((other) => other.replicaId !== replicaId) ?? [];
+    if (others.length > 0) this.byGroup.set(descriptor.groupId, others);
+    else this.byGroup.delete(descriptor.groupId);
     await checkpointer.abandon(replicaId);
     this.releaseReplacedEngines();
   }
@@ -180,8 +185,7 @@ export class CorruptReplicas {
       const group = view.locate(groupId)?.group;
       const member = group && desiredMemberIds(group).find((candidate) => nodeIdOf(candidate) === nodeId);
       if (member === undefined || !this.retired.has(groupId, member)) continue;
-      const reason =
-        this.byGroup.get(groupId)?.reason ?? "the replica's descriptor is missing from the binlog";
+      const reason = this.get(groupId)?.reason ?? "the replica's descriptor is missing from the binlog";
       lost.push({ groupId, incarnation: incarnationOf(member), why: reason });
     }
     return lost;

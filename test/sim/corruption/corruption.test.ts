@@ -1,9 +1,11 @@
 /** Tests of local repair in simulated clusters: a few random seeds, and the cases in which a replica must not be given up. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SALVAGE_RECORD } from '../../../src/slot/model/internal-records.js';
 import { PAGE_AREA } from '../../../src/slot/model/page-keys.js';
+import { encodeDescriptor } from '../../../src/slot/model/replica-descriptor.js';
 import { SimTarget } from '../everything-scenario.js';
 import type { Scenario } from '../scenario.js';
 import type { SimCluster } from '../sim-cluster.js';
@@ -274,4 +276,22 @@ test('a corrupt string can be replaced although an index covers its name', () =>
     await run.restart(sim.machines[0]!);
     assert.match((await call('GET document'))[0]!, CORRUPT);
     assert.deepEqual(await call('SET document new', 'GET document'), ['OK', 'new']);
+  }));
+
+test('a replica whose tombstone was lost is removed again, although its successor is corrupt too', () =>
+  inCluster({ machines: 3, replicas: 3 }, async (sim, run) => {
+    const [machine, groupId] = [sim.machines[0]!, sim.groupIds()[0]!];
+    const { replicas } = machine.node!;
+    const tombstone = encodeDescriptor(replicas.get(groupId)!.descriptor);
+    replicas.quarantine(replicas.get(groupId)!, 'corrupt');
+    await sim.wait('the successor', 60_000, () => replicas.get(groupId) !== undefined);
+    const [path, bytes] = [...machine.files.content].findLast(
+      ([path, bytes]) => path.endsWith('.seg') && bytes.includes(tombstone),
+    )!;
+    run.inject(machine, path, 'flip', bytes.lastIndexOf(tombstone));
+    await run.restart(machine);
+    const recovered = machine.node!.replicas;
+    recovered.quarantine(recovered.get(groupId)!, 'corrupt');
+    assert.equal([...recovered.corrupt.all].length, 2);
+    await run.assertRepaired();
   }));

@@ -4,9 +4,11 @@
  *
  * The value log, the binlog and recovery are real. LevelDB's files are covered by `test/cluster/local-repair.test.ts`.
  */
+
 import assert from 'node:assert/strict';
 import { type Random, seededRandom } from '../../../src/runtime/random.js';
 import { stateRange } from '../../../src/slot/model/key-encoding.js';
+import { ROW_LAYOUT } from '../../../src/slot/state/row-layout.js';
 import { readAllRows } from '../../../src/storage/engine/rows.js';
 import { valueFilePath } from '../../../src/storage/values/block.js';
 import { BEYOND_ALL_KEYS, FIRST_DATA_KEY, parsePointer } from '../../../src/storage/values/tree-rows.js';
@@ -204,7 +206,12 @@ export class CorruptionRun {
     );
     const matches = typeof name === 'string' ? (row: Buffer) => row.includes(name) : name;
     const pointers = rows.flatMap(
-      ([key, value]) => (own.has(key.toString('hex', 4)) && matches(key) && parsePointer(value)) || [],
+      ([key, value]) =>
+        (own.has(key.toString('hex', 4)) &&
+          matches(key) &&
+          ROW_LAYOUT.isSeparable(key) &&
+          parsePointer(value)) ||
+        [],
     );
     if (pointers.length === 0) return;
     const { file, offset, blockBytes } = pick(this.random, pointers);
