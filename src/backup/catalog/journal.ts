@@ -42,7 +42,10 @@ export class Journal {
       patch: isCheckpoint ? catalog : createPatch(committed, catalog),
       released: packedSnapshots(allBases(committed)).filter(({ number }) => !used.has(number)),
     };
-    const name = nameRecord({ writer: fence.writer, number: this.nextNumber, timeMs, isCheckpoint });
+    const name = nameRecord(
+      { writer: fence.writer, number: this.nextNumber, timeMs, isCheckpoint },
+      records.at(-1),
+    );
     await store.put(name.name, gzipSync(JSON.stringify(record)));
     await fence.check();
     records.push(name);

@@ -1,7 +1,8 @@
 /**
  * Reads the catalog's journal. Each *record* is one version of the catalog, as gzipped JSON: either all of it (a
- * *checkpoint*), or a patch to its parent record. Its name is `catalog/<writer>-<number>[-<backup>][.all].gz`, and
- * includes the name of a backup if the record adds a restore point.
+ * *checkpoint*), or a patch to its parent record. Its name is
+ * `catalog/<writer>-<number>[.after-<writer>][-<backup>][.all].gz`. It includes the writer of the previous record if that
+ * differs, and the name of a backup if the record adds a restore point.
  */
 import { gunzipSync } from 'node:zlib';
 import type { BackupStore } from '../store.js';
@@ -44,22 +45,30 @@ export function parseBackupName(name: string): number {
   return /T\d\d-\d\d-/.test(name) ? Date.parse(name.replace(/T(\d\d)-(\d\d)-/, 'T$1:$2:')) : Number.NaN;
 }
 
-export function nameRecord(fields: Omit<RecordName, 'name'>): RecordName {
+export function nameRecord(fields: Omit<RecordName, 'name'>, previous: RecordName | undefined): RecordName {
   const { writer, number, timeMs, isCheckpoint } = fields;
-  const suffix = `${timeMs === undefined ? '' : `-${backupName(timeMs)}`}${isCheckpoint ? '.all' : ''}.gz`;
+  const after = previous === undefined || previous.writer === writer ? '' : `.after-${previous.writer}`;
+  const suffix = `${after}${timeMs === undefined ? '' : `-${backupName(timeMs)}`}${isCheckpoint ? '.all' : ''}.gz`;
   return {
     ...fields,
     name: `${CATALOG_PREFIX}${writer}-${String(number).padStart(NUMBER_DIGITS, '0')}${suffix}`,
   };
 }
 
-/** Lists the records, oldest first, except those that a writer added after it had been displaced. */
+/**
+ * Lists the records, oldest first, except those that a writer added after it had been displaced. The numbers alone do
+ * not tell: of two displaced writers, the next one may have seen only the older one's record.
+ */
 export async function listRecords(store: BackupStore): Promise<RecordName[]> {
   const records: RecordName[] = [];
+  let writerMax: string | undefined;
   for (const name of (await store.list(CATALOG_PREFIX)).toReversed()) {
-    const [, writer, number, backup, all] = /\/([0-9a-f]{16})-(\d+)(?:-(.+Z))?(\.all)?\.gz$/.exec(name) ?? [];
+    const [, writer, number, after, backup, all] =
+      /\/([0-9a-f]{16})-(\d+)(?:\.after-(\w{16}))?(?:-(.+Z))?(\.all)?\.gz$/.exec(name) ?? [];
     if (writer === undefined || Number(number) >= (records.at(-1)?.number ?? Number.POSITIVE_INFINITY))
       continue;
+    if (writerMax !== undefined && writer > writerMax) continue;
+    writerMax = after;
     const timeMs = backup === undefined ? undefined : parseBackupName(backup);
     records.push({ name, writer, number: Number(number), timeMs, isCheckpoint: all !== undefined });
   }

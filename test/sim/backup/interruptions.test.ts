@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PackReader } from '../../../src/backup/catalog/packs.js';
-import { CatalogReader } from '../../../src/backup/catalog/records.js';
+import {
+  CatalogReader,
+  listRecords,
+  nameRecord,
+  type RecordName,
+} from '../../../src/backup/catalog/records.js';
 import { Inventory } from '../../../src/backup/restore/inventory.js';
 import { ObjectCheck } from '../../../src/backup/restore/verify.js';
 import { NotReadable } from '../../../src/rpc/services/backup-service.js';
@@ -278,3 +283,18 @@ test('backups do not wait for a node that has stopped answering', () =>
     await run.once();
     assert.equal(timeouts, 1);
   }));
+
+for (const seen of [1, 2])
+  test(`of the late records of two displaced writers, the one that their successor saw counts (${seen})`, async () => {
+    const store = new MemoryStore();
+    const add = (id: number, previous?: RecordName): RecordName => {
+      const [writer, number] = [`${id}`.padStart(16, '0'), (previous?.number ?? 0) + 1];
+      const record = nameRecord({ writer, number, timeMs: number, isCheckpoint: true }, previous);
+      store.objects.set(record.name, Buffer.alloc(0));
+      return record;
+    };
+    const first = add(1);
+    const late = [add(1, first), add(2, first)][seen - 1]!;
+    const last = add(3, late);
+    assert.deepEqual(await listRecords(store), [first, late, last]);
+  });
