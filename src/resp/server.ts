@@ -11,6 +11,7 @@
 import net from 'node:net';
 import tls from 'node:tls';
 import type { Env } from '../runtime/env.js';
+import { clientDescriptorMax } from '../runtime/open-files.js';
 import type { ByteStream } from './byte-stream.js';
 import type { ClientMemory } from './client-memory.js';
 import { Connection, type RequestHandler } from './connection.js';
@@ -73,6 +74,7 @@ export class RespServer {
   private readonly listener: net.Server;
   private readonly writer: ReplyWriter;
   private readonly scheduler: FairScheduler;
+  private readonly descriptorMax = clientDescriptorMax();
   /**
    * All accepted sockets, including those still in a TLS handshake. All of them count toward `maxClients`.
    */
@@ -226,10 +228,12 @@ export class RespServer {
   /** Returns false if the socket is rejected because of the connection limit. */
   private admit(socket: net.Socket): boolean {
     socket.on('error', ignore);
-    if (this.sockets.size >= this.options.maxClients) {
+    const descriptor = (socket as { _handle?: { fd?: number } })._handle?.fd ?? 0;
+    const isReserved = descriptor > this.descriptorMax;
+    if (isReserved || this.sockets.size >= this.options.maxClients) {
       this.rejected += 1;
       if (this.options.tls === undefined) this.reject(socket);
-      else socket.destroy();
+      if (this.options.tls !== undefined || isReserved) socket.destroy();
       return false;
     }
     this.accepted += 1;
