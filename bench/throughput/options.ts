@@ -12,6 +12,7 @@ export const BASELINES = [
   'talus-async',
   'released',
   '859279b',
+  '0.2.0',
   'kvrocks',
 ] as const;
 
