@@ -330,13 +330,13 @@ test('quarantined engines are kept until they are deleted, and a new engine can 
   assert.deepEqual(await listFileNames(join(root, 'home')), []);
 });
 
-for (const scope of ['all', 'worthwhile'] as const)
+for (const scope of ['all', 'worthwhile', 'deleted'] as const)
   test(`a bit that flips in an open table is found before a compaction can hide it (${scope})`, async (t) => {
     const directory = temporaryDirectory(t);
     const writer = await openLevelEngine(directory);
     await writer.write(rows(0, 400), { sync: true });
     await writer.close();
-    const engine = await openLevelEngine(directory, { hasUncheckedTables: scope === 'worthwhile' });
+    const engine = await openLevelEngine(directory, { hasUncheckedTables: scope !== 'all' });
     flipByte(filesIn(directory, /\.ldb$/)[0]!, 10);
     await assert.rejects(engine.reclaimSpace!(scope), /\.ldb: .*checksum/);
     await engine.close();

@@ -17,7 +17,8 @@ import { isFollowed, openGap, stopFollowing } from './table-events.js';
 
 export const LOG_DISCARDED =
   'the nodes discarded part of its log before it was backed up (see binlog-bytes-max)';
-const LOG_REWRITTEN = 'an unsafe recovery or a salvage has discarded some of its data';
+const LOG_REWRITTEN =
+  'a salvage, an unsafe recovery or a write to a corrupt key has made its data differ from its log';
 
 interface Read {
   readonly table: TableHistory;

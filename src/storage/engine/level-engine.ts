@@ -285,7 +285,10 @@ class LevelEngine implements Engine {
       if (scope === 'worthwhile') await this.review();
       else if (scope !== 'scheduled') this.deleted.startPasses();
       this.refreshStats();
-      if ((this.scrub.isUrgent || !this.deleted.hasPasses) && (await this.scrub.step())) return true;
+      this.scrub.startIfDue();
+      // The scrub takes a step at each review, so that steady deletions cannot starve it.
+      const waitsForScrub = this.scrub.isUrgent || !this.deleted.hasPasses;
+      if ((waitsForScrub || scope !== 'scheduled') && (await this.scrub.step()) && waitsForScrub) return true;
       if (!this.deleted.hasPasses || !(await this.hasSpaceToFlush())) return false;
       const { first, last } = await this.deleted.takeSlice(this.approximateSize);
       // `compactRange` decides which levels to visit before it flushes the memtable, and would miss the table
@@ -303,7 +306,6 @@ class LevelEngine implements Engine {
     if (isIdle && this.unflushedBytes >= IDLE_FLUSH_BYTES_MIN && (await this.hasSpaceToFlush()))
       await this.flush();
     this.reviewedBytes = this.unflushedBytes;
-    this.scrub.startIfDue();
     await this.deleted.startWorthwhilePasses(this.approximateSize);
   }
 
