@@ -8,7 +8,8 @@ import { releaseLocksCommand, type TxnCommand } from '../../src/slot/model/inter
 import { type KeyLockSet, LockTable } from '../../src/slot/model/lock-table.js';
 import { encodeWriteSet } from '../../src/slot/state/write-set.js';
 import { decodeLock, encodeLock, KeyLocks, lockRecordName } from '../../src/slot/txn/key-locks.js';
-import { GroupHarness, SETTINGS } from './group-harness.js';
+import { formatOutcome, GroupHarness, SETTINGS } from './group-harness.js';
+import { argv } from './tiny-machine.js';
 
 const TXN_ID = '7.1.x.1';
 const KEY = Buffer.from('k');
@@ -35,6 +36,31 @@ test('a write delayed by its own session still waits for a lock that was taken m
   group.submit(leader, 'write', RELEASE, { session: 'unit' });
   await group.settle();
   assert.deepEqual(clientReplies(group).slice(2), ['set k new -> ok', 'get k -> new@never']);
+});
+
+test('a read of several keys between two writes waits for a lock that is on its way to the log', async () => {
+  const group = new GroupHarness(1);
+  const leader = await group.elect();
+  group.submit(leader, 'write', LOCK, { session: 'unit' });
+  group.submit(leader, 'write', 'set other old');
+  const body = { kind: 'atomic', commands: ['get k', 'get other'].map(argv) } as const;
+  leader.slot.execute(
+    {
+      session: 's',
+      kind: 'read',
+      body,
+      allowFollowerRead: false,
+      deadlineMs: Infinity,
+      done: (outcome) => group.replies.push(formatOutcome(outcome)),
+    },
+    0,
+  );
+  group.submit(leader, 'write', 'set other new');
+  await group.settle();
+  assert.deepEqual(clientReplies(group), ['set other old -> ok']);
+  group.submit(leader, 'write', RELEASE, { session: 'unit' });
+  await group.settle();
+  assert.match(clientReplies(group).slice(1).join(), /old@never,set other new -> ok$/);
 });
 
 test('a new leader honors existing locks', async () => {

@@ -170,7 +170,7 @@ export class LockQueue<R> {
     const isClosed = this.isClosed || this.slot.clock.isAhead;
     if (lockRequest !== undefined && isClosed && !this.locks.hasLockHolder(lockRequest.command.txnId))
       return false;
-    if (kind === 'read') return !this.isReadBlocked(body, entry.newestLock);
+    if (kind === 'read') return !this.isReadBlocked(body, entry.newestLock) && !this.willBlockRead(body);
     if (this.pause !== undefined && this.pause.txnId !== lockRequest?.command.txnId) return false;
     if (lockRequest !== undefined && this.conflictsWithReservation(lockRequest)) return false;
     return !this.isWriteBlocked(body, lockRequest, ignoreReleasing);
@@ -383,6 +383,18 @@ export class LockQueue<R> {
     if (this.coversWholeSlot(body)) return locks.hasLockUpTo(newestLock);
     const keys = keysIncludingWatched(body, this.stateMachine);
     return keys.some((key) => locks.blocksRead(toKeyName(key), keys.length > 1 ? undefined : newestLock));
+  }
+
+  /**
+   * Returns true if a lock that has not been applied yet could reject a client's read after its admission
+   * (`blocksAdmittedRead`). By then the session's next write may have run, so the read could not be retried.
+   */
+  private willBlockRead(body: RequestBody): boolean {
+    const { locks } = this;
+    if (locks.isEmpty || body.kind === 'step') return false;
+    if (this.hasUncheckedKeys(body)) return true;
+    const keys = keysIncludingWatched(body, this.stateMachine);
+    return keys.length > 1 && keys.some((key) => locks.hasLoggedOrPendingConflict(toKeyName(key), 'shared'));
   }
 
   /**
