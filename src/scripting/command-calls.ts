@@ -6,9 +6,9 @@
  * through the script.
  *
  * If a command needs data that is not in memory (a page fault), the whole script is rerun after the data has
- * been loaded. Before that, the script continues speculatively, as if the command's keys did not exist, to
- * discover what else it needs. A script that reads a thousand uncached keys therefore needs a few loads
- * instead of a thousand.
+ * been loaded. Before that, the script continues speculatively to discover what else it needs. A read gets the reply
+ * of a similar earlier call, so that a loop that computes with the values goes on. Other commands run as if their keys
+ * did not exist. A script that reads a thousand uncached keys therefore needs a few loads instead of a thousand.
  */
 
 import { SCRIPT_LEVEL_CHECK_LEVEL } from '../cluster/features.js';
@@ -46,10 +46,11 @@ const NOT_ALLOWED = error('ERR This Redis command is not allowed from script');
 const READ_ONLY = error('ERR Write commands are not allowed from read-only scripts.');
 
 /**
- * Maximum number of commands per run that execute speculatively. After that, the script is interrupted and
- * the missing data is loaded.
+ * A run is interrupted to load its missing data once this many commands have executed speculatively, and they are the
+ * majority. The second condition keeps the number of reruns logarithmic.
  */
 const SPECULATIVE_CALLS_MAX = 1000;
+const RECENT_READS = 16;
 
 export class CommandCalls implements CommandExecutor {
   /**
@@ -57,7 +58,11 @@ export class CommandCalls implements CommandExecutor {
    * reply are discarded.
    */
   private readonly missingPages: PageNeed[] = [];
+  private calls = 0;
   private speculativeCalls = 0;
+  /** A ring buffer. */
+  private readonly recentReads: { readonly request: Request; readonly reply: Reply }[] = [];
+  private reads = 0;
 
   constructor(
     private readonly environment: ScriptEnvironment,
@@ -109,10 +114,25 @@ export class CommandCalls implements CommandExecutor {
     if (rejectionReply !== undefined) return rejectionReply;
     if ('level' in spec && this.isTooNew(requiredLevel(spec, originalArgv))) return error(SYNTAX_ERROR);
     const onReply = scriptCalls.observer?.onCall(spec, originalArgv);
+    const { speculativeCalls } = this;
+    this.calls++;
     const reply = this.dispatch(request);
-    if (this.missingPages.length === 0) recordUses(this.environment.view, request, this.context);
+    if (this.missingPages.length === 0) {
+      recordUses(this.environment.view, request, this.context);
+      if (!isWriteCommand && reply.kind !== 'null')
+        this.recentReads[this.reads++ % RECENT_READS] = { request, reply };
+    }
     onReply?.(reply);
-    return reply;
+    return this.speculativeCalls === speculativeCalls ? reply : (this.guessReply(request) ?? reply);
+  }
+
+  /** Prefers a call that differs only in its key. */
+  private guessReply({ spec, argv }: Request): Reply | undefined {
+    const similar = this.recentReads.filter(({ request }) => request.spec === spec);
+    const best = similar.find(({ request }) =>
+      argv.every((arg, at) => at < 2 || request.argv[at]?.equals(arg)),
+    );
+    return (best ?? similar[0])?.reply;
   }
 
   /**
@@ -178,7 +198,7 @@ export class CommandCalls implements CommandExecutor {
     const needsOnlyKeyData = fault.needs.every(({ kind }) => kind === 'record' || kind === 'page');
     if (!needsOnlyKeyData || fault.isInOtherView) throw fault;
     pushAll(this.missingPages, fault.needs);
-    if (++this.speculativeCalls > SPECULATIVE_CALLS_MAX) throw fault;
+    if (++this.speculativeCalls > Math.max(SPECULATIVE_CALLS_MAX, this.calls / 2)) throw fault;
     rollback?.();
     try {
       return this.environment.view.dryRun(execute);

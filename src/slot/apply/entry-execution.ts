@@ -40,8 +40,8 @@ import { bodyCount } from '../model/value-body.js';
 import type { ExpiryEntry } from '../state/expiry/expiry-window.js';
 import { hasExpired } from '../state/keyspace.js';
 import { expiresWithFields, expiryOf } from '../state/pool/cached-record.js';
-import { type Loader, signatureOfNeeds } from '../state/pool/loader.js';
-import { involvesPages, Restarts } from '../state/pool/restarts.js';
+import type { Loader } from '../state/pool/loader.js';
+import { signatureOfNeeds } from '../state/pool/pins.js';
 import { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type GenerationCounter, WriteTxn } from '../state/write-txn.js';
@@ -164,7 +164,7 @@ export class EntryExecution<R> {
       return undefined;
     } catch (error) {
       if (!(error instanceof PageFault)) throw error;
-      if (involvesPages(error.needs)) this.progress.restarts ??= new Restarts(this, this.currentWeight);
+      this.progress.onFault(error.needs, this, this.currentWeight);
       return error.needs;
     }
   }
@@ -181,6 +181,7 @@ export class EntryExecution<R> {
   resetProgress(): void {
     this.progress.readBytesMax = undefined;
     this.progress.announcedEntries = 0;
+    this.progress.recordFaults = 0;
     this.progress.restarts = undefined;
   }
 

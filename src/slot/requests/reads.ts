@@ -24,7 +24,6 @@ import { type CommandBatch, keysOfBody, type RequestBody } from '../model/reques
 import type { IndexTask } from '../model/secondary-index.js';
 import { PageFault, type PageNeed, type ReadContext, type ScriptUser, WriteAttempted } from '../model/txn.js';
 import { runIndexTask } from '../state/index/index-reader.js';
-import { involvesPages, Restarts } from '../state/pool/restarts.js';
 import { ReadOnlyTxn } from '../state/read-only-txn.js';
 import { LoadProgress, type ReadonlyLoadProgress } from '../state/scan/scan-index-loader.js';
 import { ReadView } from '../state/view.js';
@@ -278,8 +277,7 @@ export class Reads<R> {
     if (read.progress === undefined)
       this.slot.shared.stats.keysFaulted += needs[0]?.kind === 'record' ? needs.length : 1;
     read.progress ??= new LoadProgress();
-    if (involvesPages(needs))
-      read.progress.restarts ??= new Restarts(read, argumentCountOf(read.request.body));
+    read.progress.onFault(needs, read, argumentCountOf(read.request.body));
     const { readBytesMax } = this.slot.settings;
     void this.slot.loader.loadThrottled(needs, read.progress, read, readBytesMax).then((corruption) => {
       if (corruption) this.rejectUnreadable(read, corruption);

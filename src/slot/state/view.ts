@@ -336,11 +336,19 @@ export abstract class BaseView implements View, PageReader {
 
   protected storedRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
     if (this.isDryRun) return undefined;
-    const cached = isHeadEnough ? this.state.findHead(name) : this.state.find(name);
-    if (cached === undefined) throw new PageFault([{ kind: 'record', key }]);
+    const cached =
+      (isHeadEnough ? this.state.findHead(name) : this.state.find(name)) ?? this.loadRecordOrFault(key, name);
     if (cached === 'absent') return undefined;
     this.progress.restarts?.onRecord(name, cached.record);
     return cached.record;
+  }
+
+  private loadRecordOrFault(key: Buffer, name: string): CachedRecord | 'absent' {
+    const { restarts } = this.progress;
+    if (restarts !== undefined) this.state.inlineLoader?.loadRecordInline(key, name, restarts);
+    const cached = this.state.find(name);
+    if (cached === undefined) throw new PageFault([{ kind: 'record', key }]);
+    return cached;
   }
 
   protected isExpired(expireAtMs: number | undefined): expireAtMs is number {

@@ -20,7 +20,6 @@ import { PageFault, type View } from '../../model/txn.js';
 import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
 import { type NamedRow, POSTINGS } from '../buffer/row-kinds.js';
 import type { Loader } from '../pool/loader.js';
-import { involvesPages, Restarts } from '../pool/restarts.js';
 import { LoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
 import { ReadView } from '../view.js';
@@ -160,7 +159,7 @@ class SlotIndexReader extends SlotPostingReader implements IndexReader {
           return read(new ReadView(state, this.nowMs, progress, Number.POSITIVE_INFINITY));
         } catch (error) {
           if (!(error instanceof PageFault)) throw error;
-          if (involvesPages(error.needs)) progress.restarts ??= new Restarts(progress, 0);
+          progress.onFault(error.needs, progress, 0);
           const corruption = await loader.loadThrottled(error.needs, progress, progress);
           if (corruption) throw corruption;
         }

@@ -23,13 +23,12 @@ import { ChurnMap } from '../../../util/churn-map.js';
 import { toKeyName } from '../../model/key-encoding.js';
 import { announceAndWait, stallMsOfRead } from '../../model/long-running-commands.js';
 import type { PageNeed } from '../../model/txn.js';
-import { scanPinName } from '../scan/scan-index.js';
 import { type LoadProgress, loadScanRange, type ReadonlyLoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
 import { INLINE_KEYS_MAX, INLINE_PAGES_MAX } from './inline-reads.js';
 import { PageMap } from './page-map.js';
 import type { PageId } from './page-pool.js';
-import { NO_PIN, Pins } from './pins.js';
+import { Pins, pinNameOf } from './pins.js';
 import type { PoolStats } from './pool-stats.js';
 import { RecordLoads } from './record-loads.js';
 import { type InlinePageLoader, involvesPages, READ_AHEAD_BYTES_MAX, type Restarts } from './restarts.js';
@@ -232,17 +231,31 @@ export class Loader implements InlinePageLoader {
   }
 
   private loadInline(key: Buffer, name: string, forOverwrite: boolean): boolean {
-    const { pool, stats } = this.deps.shared;
-    const startedMs = pool.inlineReads.begin(this.deps.env);
+    const { inlineReads } = this.deps.shared.pool;
+    const startedMs = inlineReads.begin(this.deps.env);
     if (startedMs === undefined) return false;
+    const isLoaded = this.loadRecordNow(key, name, forOverwrite);
+    inlineReads.end(this.deps.env, startedMs);
+    return isLoaded;
+  }
+
+  loadRecordInline(key: Buffer, name: string, restarts: Restarts): void {
+    const { env, shared } = this.deps;
+    const startedMs = env.loopIterationMs();
+    if (!shared.pool.inlineReads.isEnabled || !this.isRunning(restarts) || !restarts.hasTime(startedMs))
+      return;
+    if (this.loadRecordNow(key, name, false)) this.pins.pin(restarts.owner, name);
+    restarts.readMs += env.loopIterationMs() - startedMs;
+  }
+
+  private loadRecordNow(key: Buffer, name: string, forOverwrite: boolean): boolean {
     try {
       if (!this.state.loadNow(key, name, forOverwrite)) return false;
     } catch {
       // The asynchronous read runs into the same error, and handles it.
       return false;
-    } finally {
-      pool.inlineReads.end(this.deps.env, startedMs);
     }
+    const { stats } = this.deps.shared;
     stats.recordsLoaded++;
     stats.recordsLoadedInline++;
     this.trimLater();
@@ -520,21 +533,4 @@ export class Loader implements InlinePageLoader {
       }
     }
   }
-}
-
-/** Returns the name under which a record or scan range is pinned. Other needs have `NO_PIN`. */
-function pinNameOf(need: PageNeed): string {
-  if (need.kind === 'record') return toKeyName(need.key);
-  return need.kind === 'range' ? scanPinName(need.scanRange) : NO_PIN;
-}
-
-/** Returns a string that is equal for two page faults if they need the same data. */
-export function signatureOfNeeds(needs: readonly PageNeed[]): string {
-  return JSON.stringify(
-    needs.map((need) =>
-      need.kind === 'page'
-        ? [need.generation.name, need.page]
-        : [pinNameOf(need), need.kind === 'record' && need.forOverwrite === true],
-    ),
-  );
 }

@@ -2,11 +2,14 @@
 
 import { invariant } from '../../../util/assert.js';
 import { ChurnMap } from '../../../util/churn-map.js';
+import { toKeyName } from '../../model/key-encoding.js';
+import type { PageNeed } from '../../model/txn.js';
+import { scanPinName } from '../scan/scan-index.js';
 import { PageMap } from './page-map.js';
 import type { PageId } from './page-pool.js';
 
 /** No key or scan range has this name. */
-export const NO_PIN = '\u{1ff}';
+const NO_PIN = '\u{1ff}';
 
 interface OwnerPins {
   /** A name occurs once for each time that the owner has pinned it. */
@@ -92,4 +95,21 @@ export class Pins {
     }
     this.byOwner.delete(owner);
   }
+}
+
+/** Returns the name under which a record or scan range is pinned. Other needs have `NO_PIN`. */
+export function pinNameOf(need: PageNeed): string {
+  if (need.kind === 'record') return toKeyName(need.key);
+  return need.kind === 'range' ? scanPinName(need.scanRange) : NO_PIN;
+}
+
+/** Returns a string that is equal for two page faults if they need the same data. */
+export function signatureOfNeeds(needs: readonly PageNeed[]): string {
+  return JSON.stringify(
+    needs.map((need) =>
+      need.kind === 'page'
+        ? [need.generation.name, need.page]
+        : [pinNameOf(need), need.kind === 'record' && need.forOverwrite === true],
+    ),
+  );
 }

@@ -4,7 +4,8 @@
  * A page fault discards the *work* of an attempt, which is counted in arguments and page accesses. That is
  * acceptable if the work is small, or if the fault loads many more pages. Otherwise, the missing pages are read
  * inline, and the attempt continues. Inline reads block the event loop, so they get a time limit that is
- * proportional to the time for which the command blocks it anyway.
+ * proportional to the time for which the command blocks it anyway. The same goes for the records of a script that
+ * finds its keys one at a time.
  *
  * If pages cannot be read inline, as when they are on another node, discarded work pays for read-ahead
  * (`slot/state/pool/read-ahead.ts`). A small command therefore reads only its own pages.
@@ -48,6 +49,8 @@ export interface InlinePageLoader {
    * number. `misses` counts all pages that the attempt has missed, including these.
    */
   loadPagesInline(pages: readonly PageId[], misses: number, restarts: Restarts | undefined): number;
+  /** Reads a record synchronously, if the attempt has time left. */
+  loadRecordInline(key: Buffer, name: string, restarts: Restarts): void;
 }
 
 interface CachedState {

@@ -10,11 +10,11 @@
 
 import type { EngineRange } from '../../../storage/engine/engine.js';
 import { parseRecordKey, recordRangeEnd, recordRangeStart } from '../../model/key-encoding.js';
-import type { ScanPosition, ScanRange } from '../../model/txn.js';
+import type { PageNeed, ScanPosition, ScanRange } from '../../model/txn.js';
 import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
 import { RECORDS } from '../buffer/row-kinds.js';
 import type { CachedRecord } from '../pool/cached-record.js';
-import type { Restarts } from '../pool/restarts.js';
+import { involvesPages, Restarts } from '../pool/restarts.js';
 import { decodeRecordHead } from '../record-codec.js';
 import type { SlotState } from '../slot-state.js';
 import { scanPinName } from './scan-index.js';
@@ -26,6 +26,8 @@ const KEYS_LOADED_MIN = 500;
  * A scan restarts after each load, and each load is twice as large as the previous one, up to this many keys.
  */
 const KEYS_LOADED_MAX = 32_000;
+/** A command that faults for records more often finds its keys one at a time. */
+const RECORD_FAULTS_MAX = 3;
 
 /** The state that a command keeps across its restarts after page faults. */
 export class LoadProgress {
@@ -33,7 +35,8 @@ export class LoadProgress {
   loads = 0;
   /** See `View.taskResult`. */
   taskResult: unknown;
-  /** Set from the first fault that involves pages until the command completes. */
+  recordFaults = 0;
+  /** Set from the first fault that involves pages, or after repeated faults for records, until the command completes. */
   restarts: Restarts | undefined;
   /** The bytes of pages that a read may load. Undefined for a logged command, which must complete. */
   readBytesMax: number | undefined;
@@ -43,6 +46,12 @@ export class LoadProgress {
    * because the node has announced a corresponding stall to its peers.
    */
   constructor(public announcedEntries = 0) {}
+
+  /** See `Restarts` for `owner` and `weight`. */
+  onFault(needs: readonly PageNeed[], owner: object, weight: number): void {
+    if (involvesPages(needs) || (needs[0]?.kind === 'record' && ++this.recordFaults > RECORD_FAULTS_MAX))
+      this.restarts ??= new Restarts(owner, weight);
+  }
 }
 
 /**
