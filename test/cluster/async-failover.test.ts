@@ -86,3 +86,27 @@ test('an async leader acknowledges writes without its followers, and after a fai
     });
   }
 });
+
+test('an async table splits while its leader always has uncommitted writes', async (context) => {
+  const cluster = await clusterForTest(context);
+  await cluster.talusOutput('table', 'create', 'quick', '--mode', 'async', '--slots', '1');
+  const clients = await Promise.all([1, 2, 3, 1, 2, 3].map((node) => cluster.connect(node)));
+  let [isDone, keys] = [false, 0];
+  for (const client of clients)
+    await within('the table', async () => (await client.call('SELECT', 'quick')).kind === 'ok');
+  const writers = clients.map(async (client) => {
+    while (!isDone) await client.call('SET', `${keys++ % 1000}`, 'v');
+  });
+  const { code, stderr } = await cluster
+    .talus('slot', 'split', 'quick', '0', '--timeout', '60')
+    .finally(() => {
+      isDone = true;
+    });
+  await Promise.all(writers);
+  assert.equal(code, 0, stderr);
+  assert.equal(
+    await clients[0]!.query('DBSIZE'),
+    ((await clients[0]!.query('KEYS', '*')) as unknown[]).length,
+  );
+  for (const client of clients) client.close();
+});

@@ -74,7 +74,7 @@ export async function runSplit(
   leading: LeadershipGuard,
 ): Promise<void> {
   const { splitMerge, admission, state } = slot;
-  const keyCounter = await countMovingKeys(deps, slot, plannedSplit.at);
+  const keyCounter = await countMovingKeys(deps, slot, plannedSplit.at, leading);
   if (keyCounter === undefined) return;
   try {
     if (!(await relocatePages(deps.env, slot, keyCounter, leading))) return;
@@ -110,14 +110,14 @@ async function countMovingKeys(
   { env, engine, checkpointer }: SplitDeps,
   slot: NodeSlot,
   at: Position,
+  leading: LeadershipGuard,
 ): Promise<SplitKeyCounter | undefined> {
   const keyCounter = new SplitKeyCounter(at);
   const { ownership } = slot.state;
   const undo = await checkpointer.reserveUndoSpace();
   await checkpointer.exclusive(async () => {
-    await checkpointer.checkpointSlotNow(slot, slot.splitMerge, () => {
+    await checkpointCurrentState(checkpointer, slot, leading, () => {
       ownership.splitKeyCounter = keyCounter;
-      return [];
     });
     if (ownership.splitKeyCounter === keyCounter) keyCounter.open(engine, slot.state.stateId, undo);
     else undo.release();
@@ -131,6 +131,39 @@ async function countMovingKeys(
   job.total = slot.state.keys;
   const isComplete = await keyCounter.run(job).catch(slot.unreadable.onReadFailed);
   return isComplete ? keyCounter : undefined;
+}
+
+/**
+ * Calls `onFrozen` at the moment that the checkpoint captures, or not at all. Only committed changes can be written, and a
+ * busy leader in asynchronous mode always has others. It first writes what it can, and then holds writes for one commit.
+ */
+async function checkpointCurrentState(
+  checkpointer: Checkpointer,
+  slot: NodeSlot,
+  leading: LeadershipGuard,
+  onFrozen: () => void,
+): Promise<void> {
+  const { splitMerge, applier } = slot;
+  const tryNow = async (): Promise<boolean> => {
+    let isFrozen = false;
+    await checkpointer.checkpointSlotNow(slot, splitMerge, () => {
+      isFrozen = true;
+      onFrozen();
+      splitMerge.resumeWrites();
+      return [];
+    });
+    return isFrozen;
+  };
+  if (await tryNow()) return;
+  const { index } = applier;
+  if (!(await leading.waitUntil(() => applier.settledIndex >= index, WRITE_HOLD_MS_MAX)) || (await tryNow()))
+    return;
+  splitMerge.pauseWrites();
+  try {
+    if (await leading.waitUntil(() => splitMerge.isStable, WRITE_HOLD_MS_MAX)) await tryNow();
+  } finally {
+    splitMerge.resumeWrites();
+  }
 }
 
 /**
