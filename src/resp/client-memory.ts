@@ -33,6 +33,8 @@ export class ClientMemory {
   readonly replyQueue: WaitQueue;
   /** Reads that ran out of memory in a query or between nodes. */
   readonly retryQueue: WaitQueue;
+  /** The output of the client that was last allowed to exceed `replies` because it had the account to itself. */
+  oversized: { readonly replyMemoryBytes: number } | undefined;
   private readonly references = new Map<object, number>();
   private readonly lastProgress = new WeakMap<
     EvictableClient,

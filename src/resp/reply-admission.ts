@@ -55,6 +55,13 @@ export class ReplyAdmission {
   }
 
   private fits(bytes: number): boolean {
-    return this.shared.accounts.replies.admits(bytes, this.output.replyMemoryBytes);
+    const { shared, output } = this;
+    const { replies } = shared.accounts;
+    if (replies.admits(bytes, output.replyMemoryBytes)) {
+      if (!replies.hasRoom(bytes)) shared.oversized = output;
+      return true;
+    }
+    // One client that slowly reads a huge reply leaves the others the guaranteed share.
+    return replies.usedBytes - (shared.oversized?.replyMemoryBytes ?? 0) + bytes <= replies.guaranteedBytes;
   }
 }

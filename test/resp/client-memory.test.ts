@@ -56,6 +56,14 @@ test('a large read waits in order until a stuck client is evicted, and a small o
   close();
 });
 
+test('a reply that exceeds the account leaves room for other reads', () => {
+  const { connect, close } = createNode();
+  connect(`read ${20 * MB}\r\n`, true);
+  assert.match(connect('read 100000\r\n').stream.text, /^\$100000\s/);
+  assert.equal(connect(`read ${4 * MB}\r\n`).stream.text, '');
+  close();
+});
+
 test('a read fails if no memory becomes free, or if a later request has started', async () => {
   const { memory, connect, pass, close } = createNode();
   memory.replies.add(15 * MB);
