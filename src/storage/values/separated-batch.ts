@@ -107,7 +107,7 @@ export class SeparatedBatch {
     }
     tail.offset += blockBytes;
     tail.unsampledBytes += blockBytes;
-    if (tail.unsampledBytes >= this.settings.sampleBytes) {
+    if (isSampled(file, offset, blockBytes, this.settings.sampleBytes)) {
       const { key } = pickSample(pending, this.blockValueBytes, offset);
       tree.addWrite(sampleRow({ key, file, offset, bytes: tail.unsampledBytes }));
       tail.unsampledBytes = 0;
@@ -118,13 +118,26 @@ export class SeparatedBatch {
   }
 }
 
+/** One pseudo-random byte of each interval is sampled. A fixed distance could match a pattern in the values' sizes. */
+function isSampled(file: number, offset: number, blockBytes: number, intervalBytes: number): boolean {
+  for (let start = offset - (offset % intervalBytes); start < offset + blockBytes; start += intervalBytes) {
+    const sampled = start + randomFraction(start + file) * intervalBytes;
+    if (sampled >= offset && sampled < offset + blockBytes) return true;
+  }
+  return false;
+}
+
+function randomFraction(seed: number): number {
+  const mixed = Math.imul(seed ^ (seed >>> 13), 0x9e3779b1);
+  return (Math.imul(mixed ^ (mixed >>> 15), 0x85ebca6b) >>> 0) / 2 ** 32;
+}
+
 /**
  * Returns the row that contains a pseudo-random byte of the block's values. Always taking the same row would
  * miss deletions that follow a regular pattern.
  */
 function pickSample(rows: readonly PendingRow[], valueBytes: number, blockOffset: number): PendingRow {
-  const mixed = Math.imul(blockOffset ^ (blockOffset >>> 13), 0x9e3779b1);
-  let remaining = ((Math.imul(mixed ^ (mixed >>> 15), 0x85ebca6b) >>> 0) / 2 ** 32) * valueBytes;
+  let remaining = randomFraction(blockOffset) * valueBytes;
   for (const row of rows) {
     if (row.position !== IN_TREE) remaining -= row.value!.length;
     if (remaining < 0) return row;

@@ -294,3 +294,19 @@ test('the garbage estimate is near the truth when deletions follow the layout of
     assertNear(garbageBytes / valueLogBytes, 0.75, 0.08);
   }
 });
+
+test('garbage is found even if it repeats at the distance of the samples', async () => {
+  const disk = new ValueLogDisk({ ...SETTINGS, sampleBytes: 2000 });
+  const engine = await disk.open();
+  const random = seededRandom(1);
+  const noise = (length: number) => Buffer.from(Uint8Array.from({ length }, () => random.below(255)));
+  const rows = rowNumbers(400);
+  await engine.write(
+    rows.map((n) => ({ kind: 'put', key: keyOf(n), value: noise(n % 2 ? 1700 : 300) })),
+    SYNCED,
+  );
+  const { logBytes } = disk;
+  await engine.write(deleteRows(rows.filter((n) => n % 2 === 0)), SYNCED);
+  await reclaim(engine, 'all');
+  assert.ok(disk.logBytes < 0.9 * logBytes);
+});
