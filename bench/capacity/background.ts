@@ -26,7 +26,7 @@ export async function runBackground(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      seconds: { type: 'string', default: '4' },
+      seconds: { type: 'string', default: '10' },
       keys: { type: 'string', default: '300000' },
       'value-bytes': { type: 'string', default: '1000' },
       only: { type: 'string' },
@@ -38,7 +38,7 @@ export async function runBackground(args: readonly string[]): Promise<Verdict> {
   const bench = new Bench(cluster, report, Number(values.keys), Number(values.seconds));
   try {
     await bench.fill('default', (n) => ['SET', `cold:${n}`, text(Number(values['value-bytes']))]);
-    await bench.measureIdleCheck();
+    if (values.only !== 'clients') await bench.measureIdleCheck();
     if (values.only !== 'check') await bench.measureClients();
   } finally {
     await cluster.stop();

@@ -54,6 +54,8 @@ test('a job gets the time that clients leave, and is never starved', async () =>
   loop.load = 1;
   await loop.assertShares(0.05);
   loop.load = 0;
+  await loop.clock.pass(1500);
+  assert.equal(loop.env.jobs.share, 0.05, 'a stall of the clients does not release the job');
   await loop.assertShares(1);
 });
 
@@ -63,13 +65,13 @@ test('kinds divide the share by weight, however many jobs they have', async () =
   await loop.assertShares(0.01, 0.02, 0.02);
 });
 
-test('urgent jobs get a fifth of the time together, however many kinds there are', async () => {
+test('urgent jobs get 15% of the time together, however many kinds there are', async () => {
   const loop = new Loop(1);
   void loop.start({ kind: 'split', urgentAfterMs: 1000 });
-  await loop.assertShares(0.2);
+  await loop.assertShares(0.15);
   for (const kind of ['backup', 'indexing', 'expiry'] as const)
     void loop.start({ kind, urgentAfterMs: 1000 });
-  await loop.assertShares(0.05, 0.05, 0.05, 0.05);
+  await loop.assertShares(0.0375, 0.0375, 0.0375, 0.0375);
 });
 
 test('debt raises the share, and then slows writes down', async () => {

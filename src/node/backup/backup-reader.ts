@@ -77,7 +77,7 @@ export class BackupReader implements SlotReader {
       if (range === undefined || !isSameInterval(range, stableRangeOf(slot)))
         throw new NotReadable('elsewhere', `Raft group ${groupId} is being split or merged`);
       yield { meta: encodeMeta(view.meta), interval: encodeInterval(range) };
-      for await (const rows of snapshotChunks(view, chunker)) {
+      for await (const rows of snapshotChunks(view, chunker, job)) {
         job.charge(rows.length);
         job.progress(Math.min(chunker.rows, view.meta.keys), view.meta.keys);
         job.endStep();

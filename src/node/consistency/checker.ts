@@ -96,7 +96,7 @@ export class ConsistencyChecker {
       env.monotonicMs() < untilMs &&
       formatInterval(ownRecords.currentInterval ?? order.tableInterval) === keysOf
     ) {
-      const next = await this.step(slot, latest ?? pass, this.deps.node.settings.verify.stepBytes);
+      const next = await this.step(slot, latest ?? pass, this.schedule.stepBytes());
       if (next === undefined) break;
       latest = next;
     }

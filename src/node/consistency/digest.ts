@@ -117,7 +117,7 @@ class RangeHasher {
   private readonly hasIndexes: boolean;
   private readonly cursor: RowCursor;
   private readonly sha256 = createHash('sha256');
-  private hashInput = new ByteWriter(HASH_BUFFER_BYTES);
+  private readonly hashInput = new ByteWriter(HASH_BUFFER_BYTES);
   private budget: number;
   private rows = 0;
   private bytes = 0;
@@ -215,8 +215,7 @@ class RangeHasher {
   private hash(key: Buffer, value: Buffer): void {
     this.hashInput.bytes(keyWithoutState(key)).bytes(value);
     if (this.hashInput.length < 0.8 * HASH_BUFFER_BYTES) return;
-    this.sha256.update(this.hashInput.finish());
-    this.hashInput = new ByteWriter(HASH_BUFFER_BYTES);
+    this.sha256.update(this.hashInput.take());
   }
 
   /** Charges a row to the budget. Returns false once the budget is used up. */

@@ -61,6 +61,12 @@ export class Schedule {
     this.history.advance(slot, undefined);
   }
 
+  /** A step costs a round of replication, so a node without clients takes larger ones. */
+  stepBytes(bytesPerSecond = Number.POSITIVE_INFINITY): number {
+    const { stepBytes, idleStepBytes = stepBytes } = this.deps.node.settings.verify;
+    return this.deps.env.jobs.isIdle && bytesPerSecond > idleStepBytes ? idleStepBytes : stepBytes;
+  }
+
   private get isEnabled(): boolean {
     return this.deps.node.settings.verify.bytesPerSecond > 0 && !this.deps.replicas.diskLow;
   }
@@ -78,8 +84,7 @@ export class Schedule {
     const { done } = job;
     let workedMs = 0;
     for (let pass: Pass | undefined = this.resume(slot); !pass.isDone; await job.yield()) {
-      const { stepBytes, idleStepBytes = stepBytes, bytesPerSecond } = node.settings.verify;
-      const bytes = env.jobs.share === 1 && bytesPerSecond > idleStepBytes ? idleStepBytes : stepBytes;
+      const bytes = this.stepBytes(node.settings.verify.bytesPerSecond);
       const startMs = env.monotonicMs();
       pass = this.isEnabled ? await this.step(slot, pass, bytes) : undefined;
       if (pass === undefined) return;

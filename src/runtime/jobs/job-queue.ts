@@ -18,8 +18,8 @@ export const RECHECK_MS = 100;
 const CREDIT_MS_MAX = 1;
 /** A step that stalled, for example in an election, is not charged more than this. */
 const CHARGE_MS_MAX = 250;
-/** However small its share, a queue does not pause for so long that a peer would time out. */
-const PAUSE_MS_MAX = 2000;
+/** However small its share, a queue does not pause for longer. A peer that waits for an urgent job would time out. */
+const PAUSE_MS_MAX = { urgent: 2000, other: 20_000 };
 
 export class JobQueue implements StepQueue {
   readonly jobs = new Set<Job>();
@@ -41,7 +41,7 @@ export class JobQueue implements StepQueue {
   constructor(
     private readonly clock: JobClock,
     /** Returns the fraction of the time that the queue may use, given the job whose turn it is. */
-    private readonly shareFor: (job: Job) => number,
+    readonly shareFor: (job: Job) => number,
   ) {}
 
   /** False if all jobs are waiting for something other than their turn. */
@@ -112,7 +112,8 @@ export class JobQueue implements StepQueue {
     const elapsedMs = nowMs - this.creditedAtMs;
     this.creditedAtMs = nowMs;
     this.creditMs = share >= 1 ? 0 : Math.min(CREDIT_MS_MAX, this.creditMs + share * elapsedMs);
-    this.creditMs = Math.max(this.creditMs, -share * PAUSE_MS_MAX);
+    const pauseMsMax = PAUSE_MS_MAX[job.spec.urgentAfterMs === undefined ? 'other' : 'urgent'];
+    this.creditMs = Math.max(this.creditMs, -share * pauseMsMax);
     this.owedBytes =
       bytesPerMs && Math.max(-bytesPerMs * CREDIT_MS_MAX, this.owedBytes - bytesPerMs * elapsedMs);
     return Math.max(-this.creditMs / share, bytesPerMs && this.owedBytes / bytesPerMs);

@@ -55,6 +55,7 @@ export class JobCanceled extends Error {
 /** The queue in which a job waits for its steps. */
 export interface StepQueue {
   owedBytes: number;
+  shareFor(job: Job): number;
   nextStep(job: Job): Promise<void>;
   /** Ends the job's step, or its wait for one. */
   release(job: Job): void;
@@ -82,6 +83,11 @@ export class Job {
 
   get urgency(): number {
     return Math.min(1, this.ageMs() / (this.spec.urgentAfterMs ?? Infinity));
+  }
+
+  /** True if the job rests between its steps. Work that it does ahead of a step would then escape its charge. */
+  get isPaced(): boolean {
+    return this.queue.shareFor(this) < 1;
   }
 
   progress(done: number, total = this.total): void {

@@ -12,9 +12,14 @@ const UTILIZATION_TARGET = 0.5;
 /** The fraction of the time that jobs get however busy the node is. */
 const SHARE_MIN = 0.05;
 /** The further fraction that all urgent jobs get together. */
-const URGENT_SHARE = 0.15;
+const URGENT_SHARE = 0.1;
 /** A node with fewer calls of `onClientWork`, as from a monitoring agent, counts as idle. */
 const IDLE_REQUESTS_PER_MS = 0.1;
+/**
+ * The share does not rise for this long after clients have overloaded the event loop. Clients that wait for a stalled node send
+ * nothing, and releasing the jobs then would prolong the stall.
+ */
+const HOLD_MS = 2000;
 
 export interface JobStatus {
   readonly kind: JobKind;
@@ -29,6 +34,7 @@ export class JobScheduler {
   /** The fraction of the time that all jobs together may use, apart from urgency and debt. At 1, they never rest. */
   share = 1;
   private requests = 0;
+  private heldUntilMs = Number.NEGATIVE_INFINITY;
   private sampled = { atMs: Number.NEGATIVE_INFINITY, busyMs: 0 };
 
   /** `loopBusyMs` returns the total time for which the event loop has been busy. */
@@ -43,6 +49,12 @@ export class JobScheduler {
     let pressure = 0;
     for (const { debt } of this.queues.values()) pressure = Math.max(pressure, debt - 1);
     return Math.min(1, pressure);
+  }
+
+  /** True while jobs run without rest. */
+  get isIdle(): boolean {
+    this.sample();
+    return this.share === 1;
   }
 
   /** Called when the node receives a client's command and when it executes one. A local command counts twice. */
@@ -84,11 +96,10 @@ export class JobScheduler {
   }
 
   private shareFor({ spec: { kind }, debt }: Job): number {
-    this.sample();
-    if (this.share === 1) return 1;
+    if (this.isIdle) return 1;
     let [weights, urgencies] = [0, 0];
     for (const [other, { isRunnable, urgency }] of this.queues) {
-      if (!isRunnable) continue;
+      if (!isRunnable && other !== kind) continue;
       weights += JOB_WEIGHTS[other];
       urgencies += urgency;
     }
@@ -106,9 +117,10 @@ export class JobScheduler {
     const busyMs = this.loopBusyMs();
     const spare = UTILIZATION_TARGET - (busyMs - this.sampled.busyMs) / elapsedMs;
     const isIdle = this.requests < IDLE_REQUESTS_PER_MS * elapsedMs;
-    // The share falls faster than it rises, so that a short stall of the clients does not release the jobs.
     const change = isIdle ? 0.1 : spare * (spare < 0 ? 2 : 0.2);
-    this.share = Math.min(1, Math.max(SHARE_MIN, this.share + (change * elapsedMs) / RECHECK_MS));
+    if (change < 0 && this.share === SHARE_MIN) this.heldUntilMs = atMs + HOLD_MS;
+    const changeMs = change < 0 ? elapsedMs : Math.max(0, Math.min(elapsedMs, atMs - this.heldUntilMs));
+    this.share = Math.min(1, Math.max(SHARE_MIN, this.share + (change * changeMs) / RECHECK_MS));
     this.sampled = { atMs, busyMs };
     this.requests = 0;
     for (const queue of this.queues.values()) {

@@ -21,5 +21,5 @@ export function growthDebt(startBytes: number, bytes: number): number {
 
 /** Deletions take turns with checkpoints, so a job in debt needs larger batches as well as more time. */
 export function rowsPerBatch(debt: number): number {
-  return Math.max(BATCH_ROWS_MIN, Math.floor(Math.min(1, debt) * BATCH_ROWS_MAX));
+  return Math.max(BATCH_ROWS_MIN, Math.floor(Math.min(1, debt) ** 3 * BATCH_ROWS_MAX));
 }

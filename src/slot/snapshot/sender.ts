@@ -74,7 +74,7 @@ export interface SnapshotSenderDeps {
 }
 
 /** Number of rows to read from the engine at a time. The engine returns fewer if the rows are large. */
-const ROWS_PER_READ = 1024;
+const ROWS_PER_READ = { paced: 256, unpaced: 1024 };
 /** Delay before retrying a send on a full stream. */
 const STREAM_FULL_RETRY_MS = 10;
 
@@ -162,7 +162,7 @@ export class SnapshotSender {
 
   private async sendRows(view: SnapshotView): Promise<RowChunker> {
     const chunker = new RowChunker(this.deps.settings.chunkBytes);
-    for await (const chunk of snapshotChunks(view, chunker, () => this.throwIfAborted())) {
+    for await (const chunk of snapshotChunks(view, chunker, this.deps.job, () => this.throwIfAborted())) {
       await this.sendChunk(chunk);
       this.deps.job.progress(Math.min(chunker.rows, view.meta.keys), view.meta.keys);
     }
@@ -256,17 +256,18 @@ export async function openSnapshotView(
 export async function* snapshotChunks(
   view: SnapshotView,
   chunker: RowChunker,
+  job?: Job,
   check: () => void = () => {},
 ): AsyncGenerator<Buffer, void> {
   const meta = metaKey(view.stateId);
   const nextPage = async (): ReturnType<EngineIterator['next']> => {
     check();
-    return view.rows.next(ROWS_PER_READ);
+    return view.rows.next(ROWS_PER_READ[job?.isPaced ? 'paced' : 'unpaced']);
   };
   for (let page = await nextPage(); page.length > 0; ) {
     // The storage thread reads the next page while this one is being sent.
-    const reading = nextPage();
-    const settled = reading.catch(() => {});
+    const reading = job?.isPaced ? undefined : nextPage();
+    const settled = reading?.catch(() => {});
     try {
       for (const [key, value] of page) {
         if (key.equals(meta)) checkMeta(view, value);
@@ -276,7 +277,7 @@ export async function* snapshotChunks(
     } finally {
       await settled;
     }
-    page = await reading;
+    page = await (reading ?? nextPage());
   }
   yield* chunker.takeChunks(true);
 }
