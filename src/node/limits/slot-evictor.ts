@@ -14,6 +14,7 @@ import { RecurringJob } from '../../runtime/jobs/recurring-job.js';
 import { fromKeyName, hashPosition } from '../../slot/model/key-encoding.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import type { ScanPosition } from '../../slot/model/txn.js';
+import { hasExpired } from '../../slot/state/keyspace.js';
 import { KeySample } from '../../slot/state/usage/key-sample.js';
 import type { SweptKey } from '../../slot/state/usage/key-size.js';
 import { sweepKeys } from '../../slot/state/usage/key-sweep.js';
@@ -214,8 +215,9 @@ export class SlotEvictor {
       .sort((a, b) => b.coldness - a.coldness);
   }
 
-  private coldness({ name, expireAtMs = 0 }: SweptKey): number {
-    if (this.policy === 'volatile-ttl') return Number.MAX_SAFE_INTEGER - expireAtMs;
+  private coldness({ name, expireAtMs }: SweptKey): number {
+    if (hasExpired(expireAtMs, this.slot.clock.lastStampMs)) return Number.MAX_SAFE_INTEGER;
+    if (this.policy === 'volatile-ttl') return Number.MAX_SAFE_INTEGER - (expireAtMs ?? 0);
     return this.policy.endsWith('random')
       ? this.env.random.u32()
       : (this.slot.state.accesses?.coldness(name) ?? 0);

@@ -24,6 +24,12 @@ const URGENT_AFTER_MS = 30_000;
 const SWEEP_TIMEOUT_MS = 500;
 /** The slot has a backlog if expired keys remain after this many sweeps. */
 const BACKLOG_SWEEPS = 3;
+/**
+ * The debt reaches 1 when the slot has grown by this share of its keys, plus this many, while it had a backlog. A mass
+ * expiry alone is no reason to take time from clients.
+ */
+const GROWTH_SHARE = 0.1;
+const GROWTH_KEYS = 5000;
 
 export interface ActiveExpiryDeps {
   readonly env: Pick<Env, 'jobs' | 'after'>;
@@ -114,18 +120,27 @@ export class ActiveExpiry {
     const { env, descriptor } = this.deps;
     const isNeeded = (): boolean => this.isBehind && this.isEnabled;
     const subject = `group ${descriptor.groupId}`;
+    const { state } = this;
+    const { keys } = state;
+    const debt = (): number => {
+      const growth = (state.keys - keys) / (GROWTH_SHARE * keys + GROWTH_KEYS);
+      return Math.max(Math.min(2, growth), state.usage?.isFull ? 1 : 0);
+    };
     this.hasJob = true;
-    await env.jobs.run({ kind: 'expiry', subject, urgentAfterMs: URGENT_AFTER_MS, isNeeded }, async (job) => {
-      for (; ; await job.yield()) {
-        if (!this.isSweeping || this.isSwept) this.requestClockEntry();
-        const timer = env.after(SWEEP_TIMEOUT_MS, () => this.onSwept?.());
-        await new Promise<void>((resolve) => {
-          this.onSwept = resolve;
-        });
-        timer.cancel();
-        job.progress(this.sweeps);
-      }
-    });
+    await env.jobs.run(
+      { kind: 'expiry', subject, urgentAfterMs: URGENT_AFTER_MS, isNeeded, debt },
+      async (job) => {
+        for (; ; await job.yield()) {
+          if (!this.isSweeping || this.isSwept) this.requestClockEntry();
+          const timer = env.after(SWEEP_TIMEOUT_MS, () => this.onSwept?.());
+          await new Promise<void>((resolve) => {
+            this.onSwept = resolve;
+          });
+          timer.cancel();
+          job.progress(this.sweeps);
+        }
+      },
+    );
     this.hasJob = false;
   }
 
