@@ -45,6 +45,8 @@ export interface Env {
    * in the iteration.
    */
   loopIterationMs(): number;
+  /** Returns a counter that grows whenever the process reads from a disk, and not from the page cache. */
+  diskReads?(): number;
   /** Divides the event loop's time between clients and background work. */
   readonly jobs: JobScheduler;
   readonly memory: MemoryTree;

@@ -60,6 +60,7 @@ export function systemEnv(log: Log): Env {
     },
     defer: (run) => void setImmediate(run),
     loopIterationMs,
+    ...(process.platform === 'linux' && { diskReads: () => process.resourceUsage().fsRead }),
     random: systemRandom(),
     log,
   };

@@ -156,7 +156,7 @@ export class CommandCalls implements CommandExecutor {
     claimAccessedKeys(environment.view, request);
     const argv = rewriteArgsForScript(spec.name, originalArgv, environment.view);
     if (isRead(spec))
-      return this.runCommand(request.keys, () =>
+      return this.runCommand(request, () =>
         spec.readDeterministic !== undefined && environment.kind === 'write'
           ? spec.readDeterministic(environment.view, argv)
           : spec.read(environment.view, argv, environment.context, engine),
@@ -166,7 +166,7 @@ export class CommandCalls implements CommandExecutor {
     const rollback = environment.view.savepoint();
     const { view, context } = environment;
     return this.runCommand(
-      request.keys,
+      request,
       () => {
         const publishEvents = recordKeyspaceEvents(spec, view, argv, context.nowMs);
         const reply = spec.write(view, argv, context, engine);
@@ -181,10 +181,10 @@ export class CommandCalls implements CommandExecutor {
    * Runs one command and converts a `CommandError` into an error reply. `rollback` undoes the partial writes
    * of a failed command.
    */
-  private runCommand(keys: readonly Buffer[], execute: () => Reply, rollback?: () => void): Reply {
+  private runCommand({ spec, argv, keys }: Request, execute: () => Reply, rollback?: () => void): Reply {
     try {
       // Prefetch, so that all missing keys cause a single page fault.
-      if (keys.length > 1) this.environment.view.prefetch(keys);
+      if (keys.length > 1) this.environment.view.prefetch(keys, 'isBlind' in spec && spec.isBlind?.(argv));
       return execute();
     } catch (thrown) {
       if (thrown instanceof PageFault) return this.continueSpeculatively(thrown, execute, rollback);

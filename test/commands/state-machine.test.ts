@@ -19,6 +19,7 @@ function throwing(thrown: unknown): Txn {
   const handles = {
     text: fail,
     prefetchTexts: fail,
+    head: fail,
     prefetchMembers: fail,
     editText: fail,
     fields: fail,

@@ -106,6 +106,21 @@ test('inline reads stop while they are slow, and resume later', async () => {
   assert.equal(await countInlineReads(), 20);
 });
 
+test('a slow inline read stops the others only if the disk was read', async () => {
+  const harness = await PoolHarness.create(INLINE);
+  const cold = await harness.insertCold(30);
+  let diskReads = 0;
+  harness.member.slot.env.diskReads = () => diskReads;
+  harness.inlineReadMs = 1;
+  await harness.read(cold.splice(0, 1));
+  harness.inlineReadMs = 10;
+  const before = harness.stats.recordsLoadedInline;
+  await harness.readInGroups(cold.splice(0, 10), 1);
+  diskReads++;
+  await harness.readInGroups(cold, 1);
+  assert.equal(harness.stats.recordsLoadedInline - before, 11);
+});
+
 test('a target of 0 disables inline reads', async () => {
   const harness = await PoolHarness.create({ inlineReadMicros: 0 });
   const cold = await harness.insertCold(20);

@@ -66,6 +66,10 @@ export abstract class WithHandles {
     return true;
   }
 
+  head(key: Buffer) {
+    return this.get(key);
+  }
+
   shortText(key: Buffer): string | undefined {
     const record = this.get(key);
     const isShort = record?.kind === 'string' && Buffer.isBuffer(record.value) && record.value.length < 100;

@@ -99,8 +99,8 @@ test('a scan and a blind write get only the head of a string', async (context) =
   const head = valueOfRow(0).subarray(0, 3);
   const rows = await engine.iterate({ ...stateRange(1), headsOnly: 'ifEnough' }).next(10);
   assert.deepEqual(rows, [[rowKey(0), head, valueOfRow(0).length]]);
-  assert.deepEqual(engine.getNow!(rowKey(0), { forOverwrite: true }), head);
-  assert.deepEqual(await engine.getMany([rowKey(0)], { forOverwrite: true }), [head]);
+  assert.deepEqual(engine.getNow!(rowKey(0), { headOnly: true }), head);
+  assert.deepEqual(await engine.getMany([rowKey(0)], { headOnly: true }), [head]);
 });
 
 test('the listener and the reader of a corrupt row get the same error', async (context) => {

@@ -200,6 +200,8 @@ export interface SlotCommand extends CommandBase {
 }
 
 export interface ReadCommand extends SlotCommand {
+  /** Returns whether the call needs only `View.head` of its keys. */
+  isBlind?(args: Args): boolean;
   /**
    * Throws a `CommandError` for arguments that Redis would reject. Runs before dispatch, so invalid commands
    * are never logged.

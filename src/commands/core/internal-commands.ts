@@ -147,7 +147,7 @@ export function applyInternalCommand(txn: Txn, command: InternalCommand): Reply 
 
 function evict(txn: Txn, { keys, onlyVolatile }: EvictCommand): Reply {
   for (const key of keys) {
-    if (onlyVolatile && txn.get(key)?.expireAtMs === undefined) continue;
+    if (onlyVolatile && txn.head(key)?.expireAtMs === undefined) continue;
     if (txn.delete(key)) txn.publish({ key, eventClass: 'e', event: 'evicted' });
   }
   return OK;
@@ -225,7 +225,7 @@ function releaseLocks(txn: Txn, txnId: string): void {
   const name = lockRecordName(txnId);
   const keys = [...decodeLock(txn.internal(name)!).keys()].map(fromKeyName);
   // Keys that expired while they were locked can be removed now, which requires their records to be loaded.
-  txn.prefetch(keys);
+  txn.prefetch(keys, true);
   txn.putInternal(name, undefined);
 }
 

@@ -75,7 +75,7 @@ export interface CommandStateMachine {
    */
   keys(argv: Args): readonly Buffer[];
   undeclaredKeys(argv: Args): UndeclaredKeys | undefined;
-  isBlindWrite(argv: Args): boolean;
+  isBlind(argv: Args): boolean;
   mayNeedSpace(argv: Args): boolean;
   readonly corruptReply: Reply;
   /** Returns the keys that the command reads but does not change. */
@@ -143,7 +143,7 @@ export function createStateMachine(
     applyInternal: applyInternalCommand,
     keys,
     undeclaredKeys,
-    isBlindWrite,
+    isBlind,
     mayNeedSpace,
     // The write is in the log, so it takes effect in a restored backup.
     corruptReply: error(
@@ -235,9 +235,9 @@ function undeclaredKeys(argv: Args): UndeclaredKeys | undefined {
   return spec?.keyPatterns !== undefined && argv.some((arg) => arg.includes('*')) ? 'unclaimed' : undefined;
 }
 
-function isBlindWrite(argv: Args): boolean {
+function isBlind(argv: Args): boolean {
   const request = resolveCommand(argv);
-  if (request.kind === 'rejected' || !isWrite(request.spec)) return false;
+  if (request.kind === 'rejected' || !('isBlind' in request.spec)) return false;
   return (
     request.spec.isBlind !== undefined && validateRequest(request) === undefined && request.spec.isBlind(argv)
   );

@@ -108,8 +108,9 @@ function ttlCommand(name: string, since: string, summary: string, format: Expiry
     touches: 'never',
     ...flagsAndCategories('keyspace', ['readonly', 'fast']),
     keys: READ_KEY,
+    isBlind: () => true,
     read(view, args, ctx) {
-      const record = view.get(args[1]!);
+      const record = view.head(args[1]!);
       if (record === undefined) return NO_KEY;
       return record.expireAtMs === undefined ? NO_EXPIRY : integer(format(record.expireAtMs, ctx));
     },

@@ -44,7 +44,7 @@ const unlink = {
 
 function deleteKeys(txn: Txn, args: Args): Reply {
   const keys = args.slice(1);
-  txn.prefetch(keys);
+  txn.prefetch(keys, true);
   return integer(countWhere(keys, (key) => txn.delete(key)));
 }
 
@@ -60,6 +60,7 @@ const exists = {
   keys: keySpecs(keysFrom(1, 'RO')),
   policy: SUM,
   touches: 'never',
+  isBlind: () => true,
   read: countKeys,
 } as const satisfies ReadCommand;
 
@@ -75,8 +76,8 @@ const touch = {
 /** Counts the keys that exist. A key that is given twice counts twice, as in Redis. */
 function countKeys(view: View, args: Args): Reply {
   const keys = args.slice(1);
-  view.prefetch(keys);
-  return integer(countWhere(keys, (key) => view.get(key) !== undefined));
+  view.prefetch(keys, true);
+  return integer(countWhere(keys, (key) => view.head(key) !== undefined));
 }
 
 function countWhere(keys: readonly Buffer[], predicate: (key: Buffer) => boolean): number {
@@ -96,7 +97,8 @@ const type = {
   touches: 'never',
   ...flagsAndCategories('keyspace', ['readonly', 'fast']),
   keys: INSPECT_KEY,
-  read: (view, args) => simple(typeName(view.get(args[1]!))),
+  isBlind: () => true,
+  read: (view, args) => simple(typeName(view.head(args[1]!))),
 } as const satisfies ReadCommand;
 
 const rename = {

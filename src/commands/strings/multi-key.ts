@@ -74,8 +74,8 @@ const msetnx = {
   validate: (args: Args) => checkPairs(args, 'msetnx'),
   write(txn, args) {
     const keys = args.filter((_, at) => at % 2 === 1);
-    txn.prefetch(keys);
-    if (keys.some((key) => txn.get(key) !== undefined)) return integer(0);
+    txn.prefetch(keys, true);
+    if (keys.some((key) => txn.head(key) !== undefined)) return integer(0);
     putPairs(txn, args);
     return integer(1);
   },

@@ -199,7 +199,7 @@ function accessesOf(
 ): readonly { keys: readonly Buffer[]; undeclared?: UndeclaredKeys | undefined }[] {
   if (request.kind === 'step') return [{ keys: keysOfBody(request, stateMachine) }];
   return request.commands
-    .filter((argv) => !stateMachine.isBlindWrite?.(argv))
+    .filter((argv) => !stateMachine.isBlind?.(argv))
     .map((argv) => ({ keys: stateMachine.keys(argv), undeclared: stateMachine.undeclaredKeys?.(argv) }));
 }
 

@@ -273,10 +273,10 @@ export class EntryExecution<R> {
     const overwrittenKeys: Buffer[] = [];
     for (const body of this.entry.bodies) {
       if (body.kind === 'step')
-        pushAll(isBlind(body.command) ? overwrittenKeys : keys, keysOfBody(body, stateMachine));
+        pushAll(body.command.kind === 'evict' ? overwrittenKeys : keys, keysOfBody(body, stateMachine));
       else
         for (const argv of body.commands)
-          pushAll(stateMachine.isBlindWrite?.(argv) ? overwrittenKeys : keys, stateMachine.keys(argv));
+          pushAll(stateMachine.isBlind?.(argv) ? overwrittenKeys : keys, stateMachine.keys(argv));
     }
     const needs =
       loader === undefined
@@ -358,7 +358,7 @@ export class EntryExecution<R> {
   /**
    * Maximum number of expired keys that this entry removes. Clients wait for an entry with commands, so since
    * feature level 2 such an entry removes no more keys than it has arguments. That is more than the number of
-   * expiries it can set, so the backlog of expired keys never grows, however busy the slot is.
+   * expiries it can set without a script. The `expiry` job removes the rest.
    */
   private get expiryLimit(): number {
     const { featureLevel, bodies } = this.entry;
@@ -410,15 +410,23 @@ export class EntryExecution<R> {
 
   private applyInternal(command: InternalCommand): R {
     const txn = this.resetTxn();
-    const isEviction = command.kind === 'evict';
+    const eviction = command.kind === 'evict' ? this.withEvictableKeys(command) : undefined;
     const reply =
       command.kind === 'index'
         ? this.indexUpdater.apply(txn, command.message)
-        : this.stateMachine.applyInternal(txn, isEviction ? this.withEvictableKeys(command) : command);
+        : this.stateMachine.applyInternal(txn, eviction ?? command);
+    const expired = eviction?.keys.map(toKeyName).filter((name) => this.hasKeyExpired(name)) ?? [];
     this.publish(txn);
-    if (isEviction) this.evictedKeys += txn.notices.length;
+    if (eviction) this.evictedKeys += txn.notices.length;
+    this.expiredKeys += expired.length;
+    for (const name of expired) this.notify(name, 'x', 'expired');
     this.resetProgress();
     return reply;
+  }
+
+  private hasKeyExpired(name: string): boolean {
+    const cached = this.state.lookUp(name);
+    return typeof cached === 'object' && hasExpired(expiryOf(cached.record), this.entry.timeMs);
   }
 
   private withEvictableKeys(command: EvictCommand): EvictCommand {
@@ -517,12 +525,8 @@ export function runAtomic<R>(
   });
 }
 
-function isBlind(command: InternalCommand): boolean {
-  return command.kind === 'evict' && !command.onlyVolatile;
-}
-
 function expiringRecord({ name }: ExpiryEntry): PageNeed {
-  return { kind: 'record', key: fromKeyName(name), forOverwrite: true };
+  return { kind: 'record', key: fromKeyName(name), headOnly: true };
 }
 
 function uncachedRecords(state: SlotState, keys: readonly Buffer[]): PageNeed[] {

@@ -34,8 +34,8 @@ export interface StateMachine<R> {
    * (`View.claimKeys`), whereas SORT reads the keys of its patterns *unclaimed*.
    */
   undeclaredKeys?(argv: Argv): UndeclaredKeys | undefined;
-  /** Returns true if the command replaces or deletes its keys without reading their values. This is only a hint. */
-  isBlindWrite?(argv: Argv): boolean;
+  /** Returns true if the command does not read the values of its keys. This is only a hint. */
+  isBlind?(argv: Argv): boolean;
   /** Returns true if the command may use more space than it frees. */
   mayNeedSpace?(argv: Argv): boolean;
   /** Returns the keys that the command reads but does not write. */

@@ -131,13 +131,15 @@ export interface KeyAccess {
 export interface View {
   /** Returns the key's record, or undefined if the key does not exist or has expired. */
   get(key: Buffer): KeyRecord | undefined;
+  /** Like `get`, but does not need the value of a string in memory. */
+  head(key: Buffer): KeyHead | undefined;
   /**
    * Fast path that returns a short string value in its cached latin1 form. Returns undefined in all other
    * cases; fall back to `get` then.
    */
   shortText(key: Buffer): string | undefined;
   /** Declares keys that the handler will need, so that a single page fault loads all of them. */
-  prefetch(keys: readonly Buffer[]): void;
+  prefetch(keys: readonly Buffer[], areHeadsEnough?: boolean): void;
   /**
    * Returns the number of keys in the slot. This includes expired keys while there is a large backlog of them
    * (`slot/state/expiry/active-expiry.ts`).
@@ -324,6 +326,8 @@ export const ANY_KEY: KeyEvent = { key: Buffer.alloc(0), eventClass: '-', event:
 
 export type Notice = ChannelMessage | KeyEvent;
 
+export type KeyHead = Pick<KeyRecord, 'kind' | 'expireAtMs'>;
+
 export interface KeyChange {
   readonly key: Buffer;
   /** The key before the change. It may already have expired without having been removed. */
@@ -407,7 +411,7 @@ export class WriteAttempted extends PageFault {
  * - `range`: the key names in a scan range.
  */
 export type PageNeed =
-  | { readonly kind: 'record'; readonly key: Buffer; readonly forOverwrite?: boolean }
+  | { readonly kind: 'record'; readonly key: Buffer; readonly headOnly?: boolean }
   | { readonly kind: 'page'; readonly generation: Generation; readonly page: number }
   | { readonly kind: 'range'; readonly scanRange: ScanRange }
   /** The next part of the expiry index, which lists keys by expiry time and is loaded in batches. */

@@ -60,7 +60,7 @@ export class Reads<R> {
    */
   tryNow(body: RequestBody): readonly R[] | undefined {
     const keys = this.keysToPrefetch(body);
-    if (keys !== undefined && !this.slot.loader.tryLoadAllInline(keys)) return undefined;
+    if (keys !== undefined && !this.slot.loader.tryLoadAllInline(keys, this.isBlind(body))) return undefined;
     const nowMs = this.slot.clock.coarseNowMs();
     try {
       const replies = this.execute(body, nowMs, NO_PROGRESS, { seed: undefined });
@@ -197,7 +197,7 @@ export class Reads<R> {
     if (this.lockQueue.blocksAdmittedRead(read.request)) return this.rejectForRetry(read);
     read.nowMs = Math.min(read.nowMs ?? Number.POSITIVE_INFINITY, this.slot.clock.nowMs());
     const keys = read.progress === undefined ? this.keysToPrefetch(read.request.body) : undefined;
-    const uncached = keys && this.slot.loader.missingRecords(keys);
+    const uncached = keys && this.slot.loader.missingRecords(keys, this.isBlind(read.request.body));
     if (uncached !== undefined) return this.onPageFault(read, uncached);
     if (read.progress !== undefined) this.slot.loader.onAttempt(read.progress);
     try {
@@ -208,6 +208,10 @@ export class Reads<R> {
       if (!(error instanceof PageFault)) throw error;
       this.onPageFault(read, error.needs);
     }
+  }
+
+  private isBlind(body: RequestBody): boolean {
+    return body.kind !== 'step' && body.commands.every((argv) => this.slot.stateMachine.isBlind?.(argv));
   }
 
   private keysToPrefetch(body: RequestBody): readonly Buffer[] | undefined {

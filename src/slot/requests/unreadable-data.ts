@@ -29,7 +29,7 @@ interface ReadingSlot {
   readonly raft: Raft;
   readonly logRetention: { retainsUpTo(index: number): boolean };
   readonly state: SlotState;
-  readonly stateMachine: Pick<StateMachine<unknown>, 'keys' | 'isBlindWrite' | 'undeclaredKeys'>;
+  readonly stateMachine: Pick<StateMachine<unknown>, 'keys' | 'isBlind' | 'undeclaredKeys'>;
   readonly peers: { featureLevel(): number };
   report(event: { readonly kind: 'unreadable'; readonly error: Error }): void;
   fatal(error: unknown): void;
@@ -136,7 +136,7 @@ export class UnreadableData {
       if (body.kind !== 'pipelined' || keys.length > 1 || stateMachine.undeclaredKeys?.(argv) !== undefined)
         return keys.some(this.isUnreadable);
       // The command can be skipped, and may not need the bad page of a large value.
-      return !stateMachine.isBlindWrite?.(argv) && keys.some(this.lacksRecord);
+      return !stateMachine.isBlind?.(argv) && keys.some(this.lacksRecord);
     });
   }
 

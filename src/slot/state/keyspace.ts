@@ -6,10 +6,10 @@
  * instead, so that SCAN and DBSIZE never see it. Keys that expire later are removed by log entries
  * (`slot/state/expiry/active-expiry.ts`).
  */
-import type { KeyRecord, Txn, View } from '../model/txn.js';
+import type { KeyHead, KeyRecord, Txn, View } from '../model/txn.js';
 
 /** Returns the reply of TYPE for the record. */
-export function typeName(record: KeyRecord | undefined): KeyRecord['kind'] | 'none' {
+export function typeName(record: KeyHead | undefined): KeyRecord['kind'] | 'none' {
   return record === undefined ? 'none' : record.kind;
 }
 
@@ -28,7 +28,7 @@ export function hasExpired(expireAtMs: number | undefined, nowMs: number): boole
  * expiry.
  */
 export function nextExpiryMs(view: View, key: Buffer): number {
-  const record = view.get(key);
+  const record = view.head(key);
   const fieldExpiryMs = record?.kind === 'hash' ? view.fields(key).nextExpiryMs : undefined;
   return Math.min(record?.expireAtMs ?? Number.POSITIVE_INFINITY, fieldExpiryMs ?? Number.POSITIVE_INFINITY);
 }

@@ -10,7 +10,7 @@ import { ReadView } from './view.js';
 
 export class ReadOnlyTxn extends ReadView implements Txn {
   delete(key: Buffer): boolean {
-    return this.get(key) !== undefined && this.abortOnWrite();
+    return this.head(key) !== undefined && this.abortOnWrite();
   }
 
   copy(from: Buffer): boolean {

@@ -122,6 +122,11 @@ export function isStringHead(bytes: Buffer): boolean {
   return KINDS_BY_CODE[bytes[1]!] === 'string' && bytes.length === recordHeadBytes(bytes);
 }
 
+/** Returns the head of a string record, and any other record as it is. */
+export function withoutStringValue(bytes: Buffer): Buffer {
+  return bytes[1] === STRING ? bytes.subarray(0, valueOffset(bytes)) : bytes;
+}
+
 /** Returns true if the head of an encoded record shows that the key has no pages. */
 export function headRulesOutPages(bytes: Buffer): boolean {
   const type = KINDS_BY_CODE[bytes[1]!];

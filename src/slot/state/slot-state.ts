@@ -36,14 +36,20 @@ import {
 import { LongestLivedKey } from './expiry/longest-lived-key.js';
 import { PostingWriter } from './index/posting-writer.js';
 import { KeyOwnership } from './key-ownership.js';
-import { type CachedRecord, nextExpiryOf, pagedValueOf, toCompactRecord } from './pool/cached-record.js';
+import {
+  type CachedRecord,
+  nextExpiryOf,
+  pagedValueOf,
+  TEXT_BYTES_MAX,
+  toCompactRecord,
+} from './pool/cached-record.js';
 import { type PageId, PagePool, type PinSet } from './pool/page-pool.js';
 import type { EvictionResult } from './pool/pool-stats.js';
 import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
 import type { InlinePageLoader } from './pool/restarts.js';
-import { decodeRecord, encodeRecord, isStringHead } from './record-codec.js';
+import { decodeRecord, encodeRecord, isStringHead, withoutStringValue } from './record-codec.js';
 import { ScanIndex } from './scan/scan-index.js';
 import type { TxnWrites } from './txn-writes.js';
 import type { AccessHistory } from './usage/access-history.js';
@@ -326,26 +332,26 @@ export class SlotState {
 
   /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
   async loadUncached(keys: readonly Buffer[], names: readonly string[], isBlind = false): Promise<void> {
-    const forOverwrite = this.mayOmitValue(isBlind);
+    const headOnly = this.mayOmitValue(isBlind);
     const isCurrent = this.buffer.guard();
     const values = await this.engine.getMany(
       keys.map((key) => recordKey(this.stateId, this.order.hashesOf(key), key)),
-      { forOverwrite },
+      { headOnly },
     );
     // If a checkpoint completed or the state was replaced during the read, the result may be older than a
     // record that has since been written and evicted.
     if (!isCurrent()) return;
     names.forEach((name, i) => {
-      this.cacheLoaded(name, values[i], forOverwrite);
+      this.cacheLoaded(name, values[i], isBlind, headOnly);
     });
   }
 
   /** Loads an uncached record synchronously (`Engine.getNow`). Returns false if the engine declines. */
   loadNow(key: Buffer, name: string, isBlind = false): boolean {
-    const forOverwrite = this.mayOmitValue(isBlind);
-    const value = getNow(this.engine, this.engineKeyOf(key), { forOverwrite });
+    const headOnly = this.mayOmitValue(isBlind);
+    const value = getNow(this.engine, this.engineKeyOf(key), { headOnly });
     if (value === NOT_READY) return false;
-    this.cacheLoaded(name, value, forOverwrite);
+    this.cacheLoaded(name, value, isBlind, headOnly);
     return true;
   }
 
@@ -430,12 +436,17 @@ export class SlotState {
     this.postings.clear();
   }
 
-  private cacheLoaded(name: string, value: Buffer | undefined, forOverwrite: boolean): void {
+  private cacheLoaded(name: string, loaded: Buffer | undefined, isBlind: boolean, mayBeHead: boolean): void {
     const previous = this.lookUp(name);
-    if (previous === 'absent' || (previous !== undefined && (forOverwrite || !previous.lacksValue))) return;
+    if (previous === 'absent' || (previous !== undefined && (isBlind || !previous.lacksValue))) return;
+    // A large value was read only for its size. Deleting many keys must not keep all of theirs in memory.
+    const value = isBlind && loaded && loaded.length > TEXT_BYTES_MAX ? withoutStringValue(loaded) : loaded;
     const record = value && decodeRecord(value);
     const cached = this.order.createRecord(name, record && toCompactRecord(record));
-    cached.lacksValue = forOverwrite && value !== undefined && isStringHead(value);
+    if (loaded && value) {
+      cached.lackingBytes = loaded.length - value.length;
+      cached.lacksValue = cached.lackingBytes > 0 || (mayBeHead && isStringHead(value));
+    }
     this.cachedRecords.putLoaded(cached, previous);
   }
 }

@@ -19,6 +19,7 @@ import { containsKey, isBefore } from '../model/position.js';
 import {
   CrossSlotAccess,
   type KeyAccess,
+  type KeyHead,
   type KeyRecord,
   PageFault,
   type PageNeed,
@@ -37,6 +38,7 @@ import {
   type CachedRecord,
   type CompactRecord,
   expiryOf,
+  headOf,
   shortStringOf,
   toKeyRecord,
 } from './pool/cached-record.js';
@@ -77,6 +79,7 @@ export abstract class BaseView implements View, PageReader {
   ) {}
 
   abstract get(key: Buffer): KeyRecord | undefined;
+  abstract head(key: Buffer): KeyHead | undefined;
   abstract size(): number;
   /**
    * Returns the records that this transaction has written but not committed, which a scan must merge with the
@@ -93,15 +96,15 @@ export abstract class BaseView implements View, PageReader {
     return undefined;
   }
 
-  prefetch(keys: readonly Buffer[]): void {
+  prefetch(keys: readonly Buffer[], headOnly = false): void {
     if (this.isDryRun || this.state.isFullyCached) return;
     const needs: PageNeed[] = [];
-    for (const key of keys) if (this.needsLoad(key)) needs.push({ kind: 'record', key });
+    for (const key of keys) if (this.needsLoad(key, headOnly)) needs.push({ kind: 'record', key, headOnly });
     if (needs.length > 0) throw new PageFault(needs);
   }
 
   watch(keys: readonly Buffer[]): string {
-    this.prefetch(keys);
+    this.prefetch(keys, true);
     return this.state.watches.watch(keys.map(toKeyName), minOf(keys.map((key) => nextExpiryMs(this, key))));
   }
 
@@ -329,9 +332,9 @@ export abstract class BaseView implements View, PageReader {
     return this.state.pages.find(pageId);
   }
 
-  /** A record that lacks its value counts as loaded. That is rare, and a read of it faults later. */
-  protected needsLoad(key: Buffer): boolean {
-    return this.state.findHead(this.keyName(key)) === undefined;
+  protected needsLoad(key: Buffer, isHeadEnough: boolean): boolean {
+    const name = this.keyName(key);
+    return (isHeadEnough ? this.state.findHead(name) : this.state.find(name)) === undefined;
   }
 
   protected storedRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
@@ -429,13 +432,17 @@ export class ReadView extends BaseView {
     return record === undefined ? undefined : toKeyRecord(record);
   }
 
+  head(key: Buffer): KeyHead | undefined {
+    return headOf(this.liveRecord(key, true));
+  }
+
   override shortText(key: Buffer): string | undefined {
     const record = this.liveRecord(key);
     return record === undefined ? undefined : shortStringOf(record);
   }
 
-  private liveRecord(key: Buffer): CompactRecord | undefined {
-    const record = this.storedRecord(key, this.keyName(key));
+  private liveRecord(key: Buffer, isHeadEnough = false): CompactRecord | undefined {
+    const record = this.storedRecord(key, this.keyName(key), isHeadEnough);
     const expireAtMs = expiryOf(record);
     const isExpired = this.isExpired(expireAtMs);
     if (isExpired) this.onExpiredKey(key, expireAtMs);

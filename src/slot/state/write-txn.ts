@@ -30,6 +30,7 @@ import { fromKeyName } from '../model/key-encoding.js';
 import { positionOfKey } from '../model/position.js';
 import {
   type KeyChange,
+  type KeyHead,
   type KeyRecord,
   type KeySummary,
   type Notice,
@@ -53,6 +54,7 @@ import {
   expiresWithFields,
   expiryOf,
   generationOf,
+  headOf,
   nextExpiryOf,
   recordKind,
   toKeyRecord,
@@ -135,6 +137,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   get recordsSizes(): boolean {
     return this.featureLevel >= TABLE_LIMITS_LEVEL;
+  }
+
+  head(key: Buffer): KeyHead | undefined {
+    return headOf(this.liveRecord(key, this.keyName(key), true));
   }
 
   get(key: Buffer): KeyRecord | undefined {
@@ -404,14 +410,14 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return cachedRecords.length === 0 ? undefined : cachedRecords;
   }
 
-  protected override needsLoad(key: Buffer): boolean {
-    return !this.cleared && !this.writes.has(this.keyName(key)) && super.needsLoad(key);
+  protected override needsLoad(key: Buffer, isHeadEnough: boolean): boolean {
+    return !this.cleared && !this.writes.has(this.keyName(key)) && super.needsLoad(key, isHeadEnough);
   }
 
   protected override onExpiredKey(key: Buffer): void {
     // A scan may find a key whose record is not in memory, and a deletion can be committed only once the
     // record is loaded.
-    if (this.needsLoad(key)) throw new PageFault([{ kind: 'record', key }]);
+    if (this.needsLoad(key, true)) throw new PageFault([{ kind: 'record', key }]);
     this.remove(this.keyName(key));
   }
 

@@ -55,7 +55,7 @@ export interface Engine {
 
 export interface ReadOptions {
   /** Allows the engine to return only the head of a large value, if `RowLayout.isHeadEnoughToOverwrite` says so. */
-  readonly forOverwrite?: boolean;
+  readonly headOnly?: boolean;
   /** Allows `getNow` to open a file, and to read a value of any size. */
   readonly mayBeSlow?: boolean;
 }

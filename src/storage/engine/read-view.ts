@@ -182,7 +182,7 @@ export class ReadView {
     if (keys.length === 0 || this.failure !== undefined) return [];
     const undoKeys = keys.map((key) => this.undoKey(key));
     const values = await this.engine
-      .getMany(keys.concat(undoKeys), { forOverwrite: !this.needsValues })
+      .getMany(keys.concat(undoKeys), { headOnly: !this.needsValues })
       .catch((error: unknown) => this.end(error));
     if (values === undefined || this.failure !== undefined) return [];
     const rows: Row[] = this.undoBytes === 0 ? [[this.undoKey(FENCE), ABSENT]] : [];

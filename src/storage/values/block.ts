@@ -114,8 +114,30 @@ export class Block {
   }
 
   /** Returns a copy of the key's value. Throws `CorruptionError` if another row is at its position. */
-  value(key: Buffer, { position, valueBytes }: ValueExtent): Buffer {
-    const found = this.isLegacy ? this.legacyValue(key, position) : this.find(key, position, valueBytes);
+  value(key: Buffer, extent: ValueExtent): Buffer {
+    return this.copy(
+      key,
+      extent,
+      this.decompress(extent.position + ROW_OVERHEAD_BYTES + key.length + extent.valueBytes),
+    );
+  }
+
+  /** Like `value`, for several keys. */
+  values(wanted: readonly { readonly key: Buffer; readonly pointer: ValueExtent }[]): Buffer[] {
+    if (wanted.length === 1) return [this.value(wanted[0]!.key, wanted[0]!.pointer)];
+    const rows = this.decompress(Infinity);
+    return wanted.map(({ key, pointer }) => this.copy(key, pointer, rows));
+  }
+
+  /** Returns undefined for a legacy block. The result is valid until any block is read again. */
+  private decompress(prefixBytes: number): Buffer | undefined {
+    return this.isLegacy
+      ? undefined
+      : decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, prefixBytes, scratchFor);
+  }
+
+  private copy(key: Buffer, { position, valueBytes }: ValueExtent, rows: Buffer | undefined): Buffer {
+    const found = rows === undefined ? this.legacyValue(key, position) : this.find(rows, key, position);
     if (found?.length !== valueBytes)
       throw corruptBlock(
         this.location,
@@ -126,9 +148,7 @@ export class Block {
     return value;
   }
 
-  private find(key: Buffer, position: number, valueBytes: number): Buffer | undefined {
-    const end = position + ROW_OVERHEAD_BYTES + key.length + valueBytes;
-    const rows = decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, end, scratchFor);
+  private find(rows: Buffer, key: Buffer, position: number): Buffer | undefined {
     try {
       const input = new ByteReader(rows, position);
       if (input.varint() !== key.length) return undefined;

@@ -27,5 +27,5 @@ export class InlineReader {
 
 /** Returns true if the read needs no more than the head that is stored with the pointer. */
 export function isHeadEnough(layout: RowLayout, pointer: Buffer, options: ReadOptions | undefined): boolean {
-  return options?.forOverwrite === true && layout.isHeadEnoughToOverwrite?.(inlinePart(pointer)) === true;
+  return options?.headOnly === true && layout.isHeadEnoughToOverwrite?.(inlinePart(pointer)) === true;
 }

@@ -24,7 +24,7 @@ type Row = EngineRow;
 type Values = (Buffer | undefined)[];
 
 /** The values that one request needs from one block, and where the request expects each. */
-type BlockRead = { readonly pointer: ValuePointer; readonly at: number }[];
+type BlockRead = { readonly key: Buffer; readonly pointer: ValuePointer; readonly at: number }[];
 
 export class ValueReader {
   constructor(
@@ -128,22 +128,25 @@ export class ValueReader {
       }
       const id = pointer.file * FILE_BYTES_LIMIT + pointer.offset;
       const read = reads.get(id) ?? [];
-      read.push({ pointer, at });
+      read.push({ key: keys[at]!, pointer, at });
       reads.set(id, read);
     }
     // All reads are requested before anything is awaited, which keeps their files from being deleted.
     const pending: Promise<void>[] = [];
-    for (const read of reads.values())
-      if (!this.tryReadInline(read, keys, values)) pending.push(this.readValues(read, keys, values));
+    // A checkpoint writes in key order, so the blocks of a scan form runs. Reading them in order lets them be merged.
+    for (const id of Float64Array.from(reads.keys()).sort()) {
+      const read = reads.get(id)!;
+      if (!this.tryReadInline(read, values)) pending.push(this.readValues(read, values));
+    }
     await Promise.all(pending);
     return values;
   }
 
-  /** Values that are adjacent by key are scattered over the log, and a trip through the thread pool costs more than a cached read. */
-  private tryReadInline(read: BlockRead, keys: readonly Buffer[], values: Values): boolean {
+  /** A trip through the thread pool costs more than a cached read. */
+  private tryReadInline(read: BlockRead, values: Values): boolean {
     try {
       const block = this.deps.readInline?.(() => this.files.reader.readBlockNow(read[0]!.pointer));
-      if (block !== undefined) copyValues(block, read, keys, values);
+      if (block !== undefined) copyValues(block, read, values);
       return block !== undefined;
     } catch {
       // The asynchronous read reports the error.
@@ -151,22 +154,23 @@ export class ValueReader {
     }
   }
 
-  private async readValues(read: BlockRead, keys: readonly Buffer[], values: Values): Promise<void> {
+  private async readValues(read: BlockRead, values: Values): Promise<void> {
     const { pointer } = read[0]!;
     let block: Block;
     try {
       block = await this.files.readBlock(pointer, pointer.blockBytes);
     } catch (error) {
       const corruption = catchCorruption(error);
-      for (const { at } of read) this.deps.listener?.onUnreadableRow(keys[at]!, corruption);
+      for (const { key } of read) this.deps.listener?.onUnreadableRow(key, corruption);
       throw corruption;
     }
-    copyValues(block, read, keys, values);
+    copyValues(block, read, values);
   }
 }
 
-function copyValues(block: Block, read: BlockRead, keys: readonly Buffer[], values: Values): void {
-  for (const { pointer, at } of read) values[at] = block.value(keys[at]!, pointer);
+function copyValues(block: Block, read: BlockRead, values: Values): void {
+  const found = block.values(read);
+  for (let i = 0; i < read.length; i++) values[read[i]!.at] = found[i];
 }
 
 export async function readOneStep(tree: Engine, range: EngineRange, count: number): Promise<readonly Row[]> {

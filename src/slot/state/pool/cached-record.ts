@@ -5,7 +5,14 @@
  */
 import { copyIfSmallSlice, fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import { borrowKey, hashPosition, type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
-import type { BytesRecord, CollectionRecord, KeyRecord, RowsRecord, StringRecord } from '../../model/txn.js';
+import type {
+  BytesRecord,
+  CollectionRecord,
+  KeyHead,
+  KeyRecord,
+  RowsRecord,
+  StringRecord,
+} from '../../model/txn.js';
 import {
   bodyBytes,
   fieldExpiryOf,
@@ -41,10 +48,12 @@ export interface CachedRecord {
   /** True if the record is dropped as soon as it is not needed (`slot/state/pool/record-cache.ts`). */
   isTransient: boolean;
   /**
-   * True if `record` is a string whose value was not loaded, because a command is about to replace or delete
+   * True if `record` is a string whose value was not loaded, because the command did not need
    * it. Only its existence and expiry are valid.
    */
   lacksValue: boolean;
+  /** The size of that value, or 0 if it is unknown. */
+  lackingBytes: number;
 }
 
 /**
@@ -68,7 +77,7 @@ export interface CompactString {
  * Longer values are stored as Buffers. Copying them on every read would cost more, and unlike strings,
  * Buffers do not count toward the heap limit.
  */
-const TEXT_BYTES_MAX = 2048;
+export const TEXT_BYTES_MAX = 2048;
 
 export function toCompactRecord(record: KeyRecord): CompactRecord {
   if (record.kind !== 'string' || !Buffer.isBuffer(record.value)) return record;
@@ -129,6 +138,11 @@ export function recordKind(record: CompactRecord): KeyRecord['kind'] {
   return typeof record === 'string' || record.kind === 'text' ? 'string' : record.kind;
 }
 
+export function headOf(record: CompactRecord | undefined): KeyHead | undefined {
+  if (record === undefined) return undefined;
+  return { kind: recordKind(record), expireAtMs: typeof record === 'string' ? undefined : record.expireAtMs };
+}
+
 /** Placeholder for a hash slot that has not been computed yet. Real hash slots are never negative. */
 export const HASH_UNKNOWN = -1;
 /** The hash value of every key in a range-partitioned table. */
@@ -154,6 +168,7 @@ export function createCachedRecord(
     wasRecentlyUsed: false,
     isTransient: false,
     lacksValue: false,
+    lackingBytes: 0,
   };
 }
 
@@ -187,6 +202,13 @@ const BUFFER_OVERHEAD_BYTES = 250;
 
 export function cachedBytes({ name, record }: CachedRecord): number {
   return RECORD_OVERHEAD_BYTES + 2 * name.length + valueBytes(record);
+}
+
+/** Returns the size of a string that is too long to be stored as text, but has no pages. */
+export function bufferBytes(record: CompactRecord | undefined): number {
+  return typeof record === 'object' && record.kind === 'string' && Buffer.isBuffer(record.value)
+    ? record.value.length
+    : 0;
 }
 
 /** V8 lets the heap grow by 40% between garbage collections, so a byte on the heap costs about this much. */

@@ -7,8 +7,11 @@
  * exceeded the target is a *debt*, which faster reads and the passage of time pay off. Inline reads are
  * suspended while the debt is too high, so waiting for a slow disk takes only a small share of the event
  * loop's time.
+ *
+ * A read is also slow if the thread loses its core or collects garbage. Suspending inline reads then would add work
+ * to a machine that is already short of CPU, so such a read counts only a little.
  */
-import { type Env, isLoopBudgetSpent } from '../../../runtime/env.js';
+import type { Env } from '../../../runtime/env.js';
 
 /** Further uncached keys of one request go to the thread pool, where they are read in parallel. */
 export const INLINE_KEYS_MAX = 64;
@@ -17,10 +20,13 @@ export const INLINE_PAGES_MAX = 24;
 const DEBT_MS_MAX = 5;
 /** The share of time that may be spent waiting for the disk. */
 const WAITING_SHARE = 0.05;
+/** The most that a read adds to the debt if no disk was read. It is not 0, because some file systems report no reads. */
+const CACHED_EXCESS_MS_MAX = 0.25;
 
 export class InlineReads {
   private debtMs = 0;
   private updatedAtMs = 0;
+  private diskReads: number | undefined;
 
   /** Without a target, or with a target of 0, there are no inline reads. */
   constructor(private readonly settings: { readonly inlineReadMicros?: number }) {}
@@ -30,16 +36,21 @@ export class InlineReads {
   }
 
   /** Returns the start time to pass to `end` if an inline read is allowed now. */
-  begin(env: Pick<Env, 'monotonicMs' | 'loopIterationMs'>): number | undefined {
-    if (!this.isEnabled || isLoopBudgetSpent(env)) return undefined;
+  begin(env: Pick<Env, 'monotonicMs'>): number | undefined {
+    if (!this.isEnabled) return undefined;
     const nowMs = env.monotonicMs();
     this.debtMs = Math.max(0, this.debtMs - WAITING_SHARE * (nowMs - this.updatedAtMs));
     this.updatedAtMs = nowMs;
     return this.debtMs < DEBT_MS_MAX ? nowMs : undefined;
   }
 
-  end(env: Pick<Env, 'monotonicMs'>, startedMs: number): void {
-    const excessMs = env.monotonicMs() - startedMs - this.settings.inlineReadMicros! / 1000;
+  end(env: Pick<Env, 'monotonicMs' | 'diskReads'>, startedMs: number): void {
+    let excessMs = env.monotonicMs() - startedMs - this.settings.inlineReadMicros! / 1000;
+    if (excessMs > CACHED_EXCESS_MS_MAX && env.diskReads !== undefined) {
+      const diskReads = env.diskReads();
+      if (diskReads === this.diskReads) excessMs = CACHED_EXCESS_MS_MAX;
+      this.diskReads = diskReads;
+    }
     this.debtMs = Math.max(0, this.debtMs + excessMs);
   }
 }

@@ -16,22 +16,24 @@
  * slot's share of the pool. A log entry never waits for other owners, and streams the pages that do not fit.
  */
 
-import type { Env } from '../../../runtime/env.js';
+import { type Env, isLoopBudgetSpent } from '../../../runtime/env.js';
 import { isCorruption } from '../../../storage/corruption.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
 import { ChurnMap } from '../../../util/churn-map.js';
+import { sumOf } from '../../../util/lists.js';
 import { toKeyName } from '../../model/key-encoding.js';
 import { announceAndWait, stallMsOfRead } from '../../model/long-running-commands.js';
 import type { PageNeed } from '../../model/txn.js';
 import { type LoadProgress, loadScanRange, type ReadonlyLoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
+import { bufferBytes } from './cached-record.js';
 import { INLINE_KEYS_MAX, INLINE_PAGES_MAX } from './inline-reads.js';
 import { PageMap } from './page-map.js';
 import type { PageId } from './page-pool.js';
 import { Pins, pinNameOf } from './pins.js';
 import type { PoolStats } from './pool-stats.js';
 import { RecordLoads } from './record-loads.js';
-import { type InlinePageLoader, involvesPages, READ_AHEAD_BYTES_MAX, type Restarts } from './restarts.js';
+import { type InlinePageLoader, mayLoadMuch, READ_AHEAD_BYTES_MAX, type Restarts } from './restarts.js';
 import type { PoolMember, SharedPool } from './shared-pool.js';
 
 /**
@@ -91,7 +93,7 @@ export class Loader implements InlinePageLoader {
   private inlineLoads = 0;
   private isTrimDeferred = false;
   private readonly records: RecordLoads;
-  private readonly recordsForOverwrite: RecordLoads;
+  private readonly recordHeads: RecordLoads;
   private readonly pagesInFlight = new PageMap<Promise<number>>();
   /**
    * The one read that may currently exceed the slot's share of the pool. Other oversized reads wait for it to
@@ -113,13 +115,13 @@ export class Loader implements InlinePageLoader {
     this.member = deps.shared.pool.join(() => deps.env.defer(() => this.trim()));
     state.cachedRecords.policy = this.member;
     state.inlineLoader = this;
-    const recordLoads = (forOverwrite: boolean): RecordLoads =>
+    const recordLoads = (headOnly: boolean): RecordLoads =>
       new RecordLoads((keys, names) => {
         deps.shared.stats.recordsLoaded += keys.length;
-        return state.loadUncached(keys, names, forOverwrite);
+        return state.loadUncached(keys, names, headOnly);
       });
     this.records = recordLoads(false);
-    this.recordsForOverwrite = recordLoads(true);
+    this.recordHeads = recordLoads(true);
   }
 
   /** Releases the slot's share of the buffer pool. */
@@ -165,13 +167,13 @@ export class Loader implements InlinePageLoader {
    * fault, which costs more than a small command. If none are missing, the read must run at once, because
    * nothing is pinned.
    */
-  missingRecords(keys: readonly Buffer[]): PageNeed[] | undefined {
+  missingRecords(keys: readonly Buffer[], headOnly = false): PageNeed[] | undefined {
     const { stats } = this.deps.shared;
     const { recordsLoadedInline } = stats;
-    const needs = this.findMissing(keys, false);
+    const needs = this.findMissing(keys, headOnly);
     stats.keysFaulted += stats.recordsLoadedInline - recordsLoadedInline;
     if (needs === undefined || needs.length === keys.length) return needs;
-    for (const key of keys) if (this.needsPin(toKeyName(key))) needs.push({ kind: 'record', key });
+    for (const key of keys) if (this.needsPin(toKeyName(key))) needs.push({ kind: 'record', key, headOnly });
     return needs;
   }
 
@@ -183,27 +185,23 @@ export class Loader implements InlinePageLoader {
 
   /**
    * Like `missingRecords`, for a log entry. An entry may yield the event loop, so its transient records are
-   * pinned. `forOverwrite` says that it only replaces or deletes these keys.
+   * pinned. `headOnly` says that it does not need their values.
    */
-  missingRecordsOfEntry(keys: readonly Buffer[], forOverwrite: boolean, owner: object): readonly PageNeed[] {
-    return this.findMissing(keys, forOverwrite, owner) ?? [];
+  missingRecordsOfEntry(keys: readonly Buffer[], headOnly: boolean, owner: object): readonly PageNeed[] {
+    return this.findMissing(keys, headOnly, owner) ?? [];
   }
 
-  private findMissing(
-    keys: readonly Buffer[],
-    forOverwrite: boolean,
-    owner?: object,
-  ): PageNeed[] | undefined {
+  private findMissing(keys: readonly Buffer[], headOnly: boolean, owner?: object): PageNeed[] | undefined {
     let needs: PageNeed[] | undefined;
     let inlineKeys = 0;
     for (const key of keys) {
       const name = toKeyName(key);
       const isAvailable =
-        this.isCached(name, forOverwrite) ||
-        (needs === undefined && inlineKeys++ < INLINE_KEYS_MAX && this.loadInline(key, name, forOverwrite));
+        this.isCached(name, headOnly) ||
+        (needs === undefined && inlineKeys++ < INLINE_KEYS_MAX && this.loadInline(key, name, headOnly));
       if (!isAvailable) {
         needs ??= [];
-        needs.push({ kind: 'record', key, forOverwrite });
+        needs.push({ kind: 'record', key, headOnly });
       } else if (owner !== undefined && this.needsPin(name)) this.pins.pin(owner, name);
     }
     return needs;
@@ -213,29 +211,31 @@ export class Loader implements InlinePageLoader {
    * Returns true if the keys are in memory, after reading them inline if necessary. If too many are missing, it
    * reads none: they would be dropped before the request runs, and their second miss would admit them.
    */
-  tryLoadAllInline(keys: readonly Buffer[]): boolean {
-    if (keys.length <= INLINE_KEYS_MAX) return this.missingRecords(keys) === undefined;
-    const uncached = keys.filter((key) => this.state.find(toKeyName(key)) === undefined);
-    return uncached.length <= INLINE_KEYS_MAX && this.missingRecords(uncached) === undefined;
+  tryLoadAllInline(keys: readonly Buffer[], headOnly = false): boolean {
+    if (keys.length <= INLINE_KEYS_MAX) return this.missingRecords(keys, headOnly) === undefined;
+    const uncached = keys.filter((key) => !this.isCached(toKeyName(key), headOnly));
+    return uncached.length <= INLINE_KEYS_MAX && this.missingRecords(uncached, headOnly) === undefined;
   }
 
-  private isCached(name: string, forOverwrite = false): boolean {
-    return (forOverwrite ? this.state.findHead(name) : this.state.find(name)) !== undefined;
+  private isCached(name: string, headOnly = false): boolean {
+    return (headOnly ? this.state.findHead(name) : this.state.find(name)) !== undefined;
   }
 
-  private loadRecord(
-    { key, forOverwrite }: Extract<PageNeed, { kind: 'record' }>,
-    name: string,
-  ): Promise<void> {
-    return (forOverwrite ? this.recordsForOverwrite : this.records).load(key, name);
+  private loadRecord({ key, headOnly }: Extract<PageNeed, { kind: 'record' }>, name: string): Promise<void> {
+    return (headOnly ? this.recordHeads : this.records).load(key, name);
   }
 
-  private loadInline(key: Buffer, name: string, forOverwrite: boolean): boolean {
-    const { inlineReads } = this.deps.shared.pool;
-    const startedMs = inlineReads.begin(this.deps.env);
+  private beginInlineRead(): number | undefined {
+    const { env, shared } = this.deps;
+    const { inlineReads } = shared.pool;
+    return inlineReads.isEnabled && !isLoopBudgetSpent(env) ? inlineReads.begin(env) : undefined;
+  }
+
+  private loadInline(key: Buffer, name: string, headOnly: boolean): boolean {
+    const startedMs = this.beginInlineRead();
     if (startedMs === undefined) return false;
-    const isLoaded = this.loadRecordNow(key, name, forOverwrite);
-    inlineReads.end(this.deps.env, startedMs);
+    const isLoaded = this.loadRecordNow(key, name, headOnly);
+    this.deps.shared.pool.inlineReads.end(this.deps.env, startedMs);
     return isLoaded;
   }
 
@@ -248,9 +248,9 @@ export class Loader implements InlinePageLoader {
     restarts.readMs += env.loopIterationMs() - startedMs;
   }
 
-  private loadRecordNow(key: Buffer, name: string, forOverwrite: boolean): boolean {
+  private loadRecordNow(key: Buffer, name: string, headOnly: boolean): boolean {
     try {
-      if (!this.state.loadNow(key, name, forOverwrite)) return false;
+      if (!this.state.loadNow(key, name, headOnly)) return false;
     } catch {
       // The asynchronous read runs into the same error, and handles it.
       return false;
@@ -279,7 +279,7 @@ export class Loader implements InlinePageLoader {
     const isPreferred = inlineReads.isEnabled && restarts?.prefersInline(pages.length) === true;
     if (!isPreferred && misses > INLINE_PAGES_MAX) return 0;
     const tryLoad = (page: PageId): boolean => {
-      const startedMs = isPreferred ? env.loopIterationMs() : inlineReads.begin(env);
+      const startedMs = isPreferred ? env.loopIterationMs() : this.beginInlineRead();
       if (startedMs === undefined || (isPreferred && !restarts.hasTime(startedMs))) return false;
       const isLoaded = this.loadPageInline(page, restarts);
       if (isPreferred) restarts.readMs += env.loopIterationMs() - startedMs;
@@ -358,8 +358,8 @@ export class Loader implements InlinePageLoader {
   private async loadAlone({ needs, progress, removals }: Fault): Promise<void> {
     for (const need of needs) {
       if (need.kind === 'page') await this.state.loadPages([need], removals);
-      if (need.kind === 'record' && !this.isCached(pinNameOf(need), need.forOverwrite))
-        await this.state.loadUncached([need.key], [pinNameOf(need)], need.forOverwrite);
+      if (need.kind === 'record' && !this.isCached(pinNameOf(need), need.headOnly))
+        await this.state.loadUncached([need.key], [pinNameOf(need)], need.headOnly);
       if (need.kind === 'expiries') await this.state.loadExpiries();
       if (need.kind === 'range') await loadScanRange(this.state, need.scanRange, progress);
     }
@@ -381,7 +381,7 @@ export class Loader implements InlinePageLoader {
     owner: object,
     bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<LoadResult> {
-    if (involvesPages(needs)) this.throttled.add(owner);
+    if (mayLoadMuch(needs)) this.throttled.add(owner);
     progress.readBytesMax = bytesMax;
     return this.load(needs, progress, owner);
   }
@@ -453,15 +453,7 @@ export class Loader implements InlinePageLoader {
     const { needs, progress, owner } = fault;
     const { restarts } = progress;
     const { state } = this;
-    for (let from = 0; from < needs.length; from += LOAD_BATCH_SIZE) {
-      const loads = new Set<Promise<void>>();
-      for (let at = from; at < Math.min(needs.length, from + LOAD_BATCH_SIZE); at++) {
-        const need = needs[at]!;
-        if (need.kind === 'record' && !this.isCached(names[at]!, need.forOverwrite))
-          loads.add(this.loadRecord(need, names[at]!));
-      }
-      await Promise.all(loads);
-    }
+    await this.loadRecords(fault, names);
     if (restarts !== undefined) {
       await this.loadPages(fault, restarts);
       await this.readAhead(fault, restarts);
@@ -483,12 +475,42 @@ export class Loader implements InlinePageLoader {
     await this.longRead;
   }
 
+  /** A read is charged for large strings as it is for pages. All other records are small. */
+  private async loadRecords({ needs, progress }: Fault, names: readonly string[]): Promise<void> {
+    const read = Number.isFinite(progress.readBytesMax) ? progress.restarts : undefined;
+    for (let at = 0, size = read ? FIRST_PAGE_BATCH_SIZE : LOAD_BATCH_SIZE; at < needs.length; ) {
+      if (read) await this.takeTurn(read);
+      if (read && !this.mayPin(read)) return;
+      const loads = new Set<Promise<void>>();
+      const loaded: string[] = [];
+      for (; at < needs.length && loaded.length < size; at++) {
+        const need = needs[at]!;
+        if (need.kind !== 'record' || this.isCached(names[at]!, need.headOnly)) continue;
+        loads.add(this.loadRecord(need, names[at]!));
+        loaded.push(names[at]!);
+      }
+      await Promise.all(loads);
+      const bytes = read
+        ? sumOf(loaded, (name) => bufferBytes(this.state.cachedRecords.get(name)?.record))
+        : 0;
+      if (read && bytes > 0) {
+        this.addLoadedBytes(read, bytes);
+        this.member.reportUsage(this.cleanBytes);
+      }
+      size = nextBatchSize(size, bytes);
+    }
+  }
+
+  private async takeTurn(restarts: Restarts): Promise<void> {
+    while (this.isRunning(restarts) && !this.tryTakeTurn(restarts))
+      await new Promise<void>((wake) => this.oversizedWaiters.push(wake));
+  }
+
   /** Loads the pages, except those that another owner is already loading. Waits for those loads instead. */
   private async loadPages({ needs, removals }: Fault, restarts: Restarts): Promise<void> {
     const pages = needs.filter((need) => need.kind === 'page');
     for (let from = 0, size = FIRST_PAGE_BATCH_SIZE; from < pages.length; ) {
-      while (this.isRunning(restarts) && !this.tryTakeTurn(restarts))
-        await new Promise<void>((wake) => this.oversizedWaiters.push(wake));
+      await this.takeTurn(restarts);
       if (!this.mayPin(restarts)) return;
       const otherLoads = new Set<Promise<number>>();
       const batch: PageId[] = [];
@@ -502,7 +524,7 @@ export class Loader implements InlinePageLoader {
       this.addLoadedBytes(restarts, bytes);
       await Promise.all(otherLoads);
       from += size;
-      size = Math.min(4 * size, LOAD_BATCH_SIZE, Math.ceil((size * PAGE_BATCH_BYTES) / bytes));
+      size = nextBatchSize(size, bytes);
     }
   }
 
@@ -533,4 +555,8 @@ export class Loader implements InlinePageLoader {
       }
     }
   }
+}
+
+function nextBatchSize(size: number, loadedBytes: number): number {
+  return Math.min(4 * size, LOAD_BATCH_SIZE, Math.ceil((size * PAGE_BATCH_BYTES) / loadedBytes));
 }

@@ -109,7 +109,7 @@ export function signatureOfNeeds(needs: readonly PageNeed[]): string {
     needs.map((need) =>
       need.kind === 'page'
         ? [need.generation.name, need.page]
-        : [pinNameOf(need), need.kind === 'record' && need.forOverwrite === true],
+        : [pinNameOf(need), need.kind === 'record' && need.headOnly === true],
     ),
   );
 }

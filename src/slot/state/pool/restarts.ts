@@ -13,9 +13,11 @@
  * A restart needs all earlier pages again, so they are pinned. A logged command cannot be refused if they do not fit
  * into the pool. It *streams* the rest instead: it reads each page inline, keeps it only briefly, and has no time limit.
  */
+
 import { STALL_MS_MAX } from '../../model/long-running-commands.js';
 import type { PageNeed } from '../../model/txn.js';
 import { type CachedRecord, type CompactRecord, generationOf, pagedValueOf } from './cached-record.js';
+import { INLINE_KEYS_MAX } from './inline-reads.js';
 import type { PageId, PagePool } from './page-pool.js';
 import { uncachedPagesNear } from './read-ahead.js';
 
@@ -58,9 +60,11 @@ interface CachedState {
   find(name: string): CachedRecord | 'absent' | undefined;
 }
 
-/** Most faults are for the records of small values, which need no `Restarts`. */
-export function involvesPages(needs: readonly PageNeed[]): boolean {
-  return needs.some(({ kind }) => kind === 'page' || kind === 'announceStall');
+/** Most faults are for the records of a few small values, which need no `Restarts`. */
+export function mayLoadMuch(needs: readonly PageNeed[]): boolean {
+  return (
+    needs.length > INLINE_KEYS_MAX || needs.some(({ kind }) => kind === 'page' || kind === 'announceStall')
+  );
 }
 
 export class Restarts {

@@ -14,7 +14,7 @@ import type { PageNeed, ScanPosition, ScanRange } from '../../model/txn.js';
 import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
 import { RECORDS } from '../buffer/row-kinds.js';
 import type { CachedRecord } from '../pool/cached-record.js';
-import { involvesPages, Restarts } from '../pool/restarts.js';
+import { mayLoadMuch, Restarts } from '../pool/restarts.js';
 import { decodeRecordHead } from '../record-codec.js';
 import type { SlotState } from '../slot-state.js';
 import { scanPinName } from './scan-index.js';
@@ -49,7 +49,7 @@ export class LoadProgress {
 
   /** See `Restarts` for `owner` and `weight`. */
   onFault(needs: readonly PageNeed[], owner: object, weight: number): void {
-    if (involvesPages(needs) || (needs[0]?.kind === 'record' && ++this.recordFaults > RECORD_FAULTS_MAX))
+    if (mayLoadMuch(needs) || (needs[0]?.kind === 'record' && ++this.recordFaults > RECORD_FAULTS_MAX))
       this.restarts ??= new Restarts(owner, weight);
   }
 }

@@ -48,14 +48,29 @@ function bodySize(body: Body): number {
     case 'items':
       return 2 + body.list.bytes + body.list.items.length;
     case 'expiring':
-      return pairsSize(body.members) + pairsSize(body.expiries) + pairsSize(body.byExpiry);
+      return (
+        1 +
+        varintBytes(body.fieldExpiry.firstMs) +
+        varintBytes(body.fieldExpiry.lastMs ?? 0) +
+        pairsSize(body.members) +
+        pairsSize(body.expiries) +
+        pairsSize(body.byExpiry)
+      );
     default:
-      return pairsSize(body.members);
+      return 1 + pairsSize(body.members);
   }
 }
 
-function pairsSize({ keys, bytes }: InlinePairs): number {
-  return 2 + bytes + 2 * keys.length;
+/** This must be the encoded length, because that is what a sweep counts for a hash. */
+function pairsSize({ keys, values, bytes }: InlinePairs): number {
+  let size = varintBytes(keys.length) + bytes;
+  for (let at = 0; at < keys.length; at++)
+    size += varintBytes(keys[at]!.length) + varintBytes(values[at]!.length);
+  return size;
+}
+
+function varintBytes(value: number): number {
+  return value < 128 ? 1 : 1 + varintBytes(value / 128);
 }
 
 /** Page numbers are never reused, so the highest one is only an upper bound, as is the number of entries. */
