@@ -11,12 +11,12 @@ import { eventually } from '../../testkit/wait.js';
 import { parseArgs } from '../arguments.js';
 import type { LoadResult } from '../load/plan.js';
 import { runLoad } from '../load/run.js';
-import { Report, type Verdict } from '../report.js';
+import { quantile, Report, type Verdict } from '../report.js';
 
 const SLOTS = 3;
 const MIXES = ['get', 'set'] as const;
 const CLIENT_KEYS = 50_000;
-const ROUNDS = 2;
+const ROUNDS = 3;
 const WAIT_MS_MAX = 600_000;
 
 type Command = readonly [string, ...(string | number)[]];
@@ -26,8 +26,8 @@ export async function runBackground(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      seconds: { type: 'string', default: '10' },
-      keys: { type: 'string', default: '300000' },
+      seconds: { type: 'string', default: '8' },
+      keys: { type: 'string', default: '150000' },
       'value-bytes': { type: 'string', default: '1000' },
       only: { type: 'string' },
     },
@@ -122,9 +122,9 @@ class Bench {
     await this.turns(quiet);
     for (const mix of MIXES) {
       const ratio = (of: (result: LoadResult) => number): number => {
-        const mean = (results: LoadResult[]): number =>
-          results.reduce((sum, r) => sum + of(r), 0) / results.length;
-        return mean(pending[mix]) / mean(quiet[mix]);
+        const median = (results: LoadResult[]): number => quantile(results.map(of), 0.5);
+        const [before, after] = [quiet[mix].slice(0, ROUNDS), quiet[mix].slice(ROUNDS)];
+        return (2 * median(pending[mix])) / (median(before) + median(after));
       };
       const value = ratio(({ perSecond }) => perSecond);
       this.report.ratioAtLeast(`${mix}: throughput with jobs`, { value, isUpperBound: false }, 0.8);

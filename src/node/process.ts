@@ -23,7 +23,7 @@ import { type PeerServer, startPeerServer } from '../rpc/services/peer-server.js
 import type { GrpcTransport } from '../rpc/transport/grpc-transport.js';
 import type { PeerTransport } from '../rpc/transport/transport.js';
 import { type Env, pause, silentLog } from '../runtime/env.js';
-import { monitorGarbage } from '../runtime/memory/garbage-monitor.js';
+import { monitorGarbage, SMALL_NODE_BYTES_MAX } from '../runtime/memory/garbage-monitor.js';
 import { memoryLimits } from '../runtime/memory-limit.js';
 import { openProcessDirectory, waitForStopSignal } from '../runtime/process.js';
 import { awakeMs, cachedAwakeMs, systemEnv } from '../runtime/system-env.js';
@@ -178,8 +178,10 @@ export async function runNode(
 export function realDisk(config: NodeConfig, env?: Env): NodeDisk {
   const { dataDir, poolBytes, freeBytesMin, inlineReadMicros } = config;
   const files = nodeFiles(dataDir, { jobs: env?.jobs });
+  const memoryBytes = nodeMemoryBytes(memoryLimits(), config.memoryPercent);
   const options = {
-    openFilesMax: openTablesMax(poolBytes, nodeMemoryBytes(memoryLimits(), config.memoryPercent)),
+    isSmallNode: memoryBytes <= SMALL_NODE_BYTES_MAX,
+    openFilesMax: openTablesMax(poolBytes, memoryBytes),
     writeBufferBytes: writeBufferBytes(poolBytes),
     freeBytesMin,
     reopenFreeBytesMin: Math.min(engineOpenDiskBytes(poolBytes), freeBytesMin * CRITICAL_FRACTION),

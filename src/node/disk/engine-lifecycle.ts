@@ -33,7 +33,8 @@ export interface NodeDisk {
 
 /** If this file exists, the next startup verifies every table file. */
 const SUSPECT_FILE = 'engine.suspect';
-const THREAD_SEMI_SPACE_MIB = 1;
+/** A smaller young generation saves memory, but promotes the rows of each scan step and batch. */
+const THREAD_SEMI_SPACE_MIB = { smallNode: 1, other: 4 };
 
 /**
  * Makes the next startup verify every table file. Called when engine corruption stops the process. The marker
@@ -84,7 +85,8 @@ export function createEngineOpener(
 
 /** The thread has few live objects. V8's flags for the node's own heap would override `resourceLimits`. */
 function startThread(workerData: StorageThreadData): Worker {
-  setFlagsFromString(`--max-semi-space-size=${THREAD_SEMI_SPACE_MIB}`);
+  const semiSpaceMib = THREAD_SEMI_SPACE_MIB[workerData.options.isSmallNode ? 'smallNode' : 'other'];
+  setFlagsFromString(`--max-semi-space-size=${semiSpaceMib}`);
   setFlagsFromString('--initial-old-space-size=0');
   return new Worker(new URL('./storage-thread.js', import.meta.url), { workerData });
 }

@@ -11,6 +11,7 @@ export interface EngineOptions {
   readonly freeBytesMin: number;
   readonly reopenFreeBytesMin: number;
   readonly inlineReadMicros: number;
+  readonly isSmallNode?: boolean;
 }
 
 export interface StorageThreadData {

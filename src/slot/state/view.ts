@@ -99,7 +99,9 @@ export abstract class BaseView implements View, PageReader {
   prefetch(keys: readonly Buffer[], headOnly = false): void {
     if (this.isDryRun || this.state.isFullyCached) return;
     const needs: PageNeed[] = [];
-    for (const key of keys) if (this.needsLoad(key, headOnly)) needs.push({ kind: 'record', key, headOnly });
+    for (const key of keys)
+      if (this.needsLoad(key, headOnly))
+        needs.push(headOnly ? { kind: 'record', key, headOnly } : { kind: 'record', key });
     if (needs.length > 0) throw new PageFault(needs);
   }
 
