@@ -6,7 +6,7 @@
  * through the script.
  *
  * If a command needs data that is not in memory (a page fault), the whole script is rerun after the data has
- * been loaded. Before that, the script continues speculatively to discover what else it needs. A read gets the reply
+ * been loaded. Before that, the script continues speculatively to discover what else it needs. A read of an uncached key gets the reply
  * of a similar earlier call, so that a loop that computes with the values goes on. Other commands run as if their keys
  * did not exist. A script that reads a thousand uncached keys therefore needs a few loads instead of a thousand.
  */
@@ -114,7 +114,7 @@ export class CommandCalls implements CommandExecutor {
     if (rejectionReply !== undefined) return rejectionReply;
     if ('level' in spec && this.isTooNew(requiredLevel(spec, originalArgv))) return error(SYNTAX_ERROR);
     const onReply = scriptCalls.observer?.onCall(spec, originalArgv);
-    const { speculativeCalls } = this;
+    const missed = this.missingPages.length;
     this.calls++;
     const reply = this.dispatch(request);
     if (this.missingPages.length === 0) {
@@ -123,7 +123,8 @@ export class CommandCalls implements CommandExecutor {
         this.recentReads[this.reads++ % RECENT_READS] = { request, reply };
     }
     onReply?.(reply);
-    return this.speculativeCalls === speculativeCalls ? reply : (this.guessReply(request) ?? reply);
+    // Within one large key, a guess would lead back to earlier elements, as with the cursor of HSCAN.
+    return this.missingPages[missed]?.kind === 'record' ? (this.guessReply(request) ?? reply) : reply;
   }
 
   /** Prefers a call that differs only in its key. */
