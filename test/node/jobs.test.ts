@@ -78,7 +78,9 @@ test('debt raises the share, and then slows writes down', async () => {
   const loop = new Loop(1);
   let debt = 0.5;
   void loop.start({ kind: 'page-gc', debt: () => debt });
-  await loop.assertShares(0.175);
+  await loop.assertShares(0.05);
+  debt = 0.75;
+  await loop.assertShares(0.3);
   assert.equal(loop.env.jobs.writePressure, 0);
   debt = 1.5;
   await loop.assertShares(1);

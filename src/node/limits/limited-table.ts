@@ -13,6 +13,7 @@ import { evictionPolicyOf } from '../../cluster/table-limit.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { ColdnessBand, SlotUsageReport } from '../../rpc/codec/usage-codec.js';
 import type { Env } from '../../runtime/env.js';
+import { debtForShare } from '../../runtime/jobs/job.js';
 import type { Interval } from '../../slot/model/position.js';
 import { encodeInterval } from '../../slot/model/range-records.js';
 import { intervalOf } from '../../slot/model/table-layout.js';
@@ -135,12 +136,12 @@ export class LimitedTable {
     const coldBytes = (band: ColdnessBand): number => (band.coldness >= cutoff ? band.bytes : 0);
     const damping = this.remoteBytes > 0 ? DAMPING_WITH_OTHER_LEADERS : 1;
     const share = (excess * damping) / Math.max(1, sumOf(bands, coldBytes));
-    // The job's share of the time, which is the cube of its debt, grows in proportion to the excess.
+    // The job's share of the time grows in proportion to the excess.
     // Debt above 1 would also slow down other tables, so this table has its own write pressure.
     // Inherited sizes count too, because a new leader must measure its slot before it can evict.
     const debt =
       usedBytes > limit && policy !== 'noeviction'
-        ? Math.min(1, (usedBytes / limit - LOW_WATERMARK) / (OVERRUN - LOW_WATERMARK)) ** (1 / 3)
+        ? debtForShare((usedBytes / limit - LOW_WATERMARK) / (OVERRUN - LOW_WATERMARK))
         : 0;
     for (const evictor of evictors) {
       const { usage } = evictor;

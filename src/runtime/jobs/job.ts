@@ -35,7 +35,7 @@ export interface JobSpec {
   /** What the job works on, such as `group 7`. It is shown to operators, and must not contain user data. */
   readonly subject?: string;
   /**
-   * How far the job has fallen behind. From 0 to 1, it takes more and more time from clients. From 1 to 2, it runs
+   * How far the job has fallen behind. From 0.5 to 1, it takes more and more time from clients. From 1 to 2, it runs
    * without rest, and writes are slowed down more and more.
    */
   readonly debt?: () => number;
@@ -45,6 +45,16 @@ export interface JobSpec {
   readonly limit?: { readonly bytesPerSecond: number };
   /** Checked before each step. The job is canceled once this is false, for example after a loss of leadership. */
   readonly isNeeded?: () => boolean;
+}
+
+/** Returns the fraction of the time that a debt adds to a job's share. A small debt takes nothing from clients. */
+export function shareOfDebt(debt: number): number {
+  return Math.max(0, 2 * Math.min(1, debt) - 1) ** 2;
+}
+
+/** The inverse of `shareOfDebt`. */
+export function debtForShare(share: number): number {
+  return (1 + Math.sqrt(Math.min(1, share))) / 2;
 }
 
 /** Unwinds a canceled job. */

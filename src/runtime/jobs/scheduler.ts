@@ -4,7 +4,7 @@
  * Without clients, jobs run at full speed. Otherwise a feedback loop gives them the time that clients leave, and the
  * kinds of job divide it by weight. A job in debt gets more, and debt that it cannot pay slows writes down.
  */
-import { JOB_WEIGHTS, Job, type JobKind, type JobSpec } from './job.js';
+import { JOB_WEIGHTS, Job, type JobKind, type JobSpec, shareOfDebt } from './job.js';
 import { type JobClock, JobQueue, RECHECK_MS } from './job-queue.js';
 
 /** Jobs fill the event loop up to this utilization. Beyond it, requests would queue behind each other. */
@@ -105,8 +105,7 @@ export class JobScheduler {
     }
     const queue = this.queues.get(kind)!;
     const forUrgency = (URGENT_SHARE * queue.urgency) / Math.max(1, urgencies);
-    // The cube leaves clients alone while the debt is small.
-    return (this.share * JOB_WEIGHTS[kind]) / weights + forUrgency + Math.max(debt, queue.debt) ** 3;
+    return (this.share * JOB_WEIGHTS[kind]) / weights + forUrgency + shareOfDebt(Math.max(debt, queue.debt));
   }
 
   /** Runs on demand, so that an idle scheduler needs no timer. */

@@ -12,7 +12,7 @@ import { coversKey } from './definition.js';
 import { indexPrefix, prefixRange } from './terms.js';
 
 /** These limits keep the time for which one step blocks the slot to a few milliseconds. */
-const KEYS_PER_STEP = 200;
+const KEYS_PER_STEP = { paced: 64, unpaced: 200 };
 const DOCUMENT_BYTES_PER_STEP = 256 * 1024;
 const ROWS_PER_STEP = 1000;
 
@@ -53,7 +53,7 @@ async function propose(slot: MaintainedSlot, step: IndexWrite): Promise<boolean>
 async function backfillBatch(slot: MaintainedSlot, record: IndexRecord): Promise<boolean> {
   const { ids, from, done } = record.backfill!;
   slot.job.progress(done, Math.max(done, slot.job.total));
-  const batch = await slot.listKeys(from, KEYS_PER_STEP);
+  const batch = await slot.listKeys(from, KEYS_PER_STEP[slot.job.isPaced ? 'paced' : 'unpaced']);
   if (batch === undefined) return true;
   const indexes = record.catalog.indexes.filter(({ id }) => ids.includes(id));
   let { revision } = record;

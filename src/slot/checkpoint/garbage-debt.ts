@@ -2,6 +2,7 @@
  * The debt of the jobs that delete unused rows. It follows the growth of the engine while the rows wait, and not their
  * number, because one mass deletion is no reason to take time from clients.
  */
+import { shareOfDebt } from '../../runtime/jobs/job.js';
 import type { Engine } from '../../storage/engine/engine.js';
 
 /** The debt reaches 1 when the engine has grown by this share of its size, plus this many bytes. */
@@ -21,5 +22,5 @@ export function growthDebt(startBytes: number, bytes: number): number {
 
 /** Deletions take turns with checkpoints, so a job in debt needs larger batches as well as more time. */
 export function rowsPerBatch(debt: number): number {
-  return Math.max(BATCH_ROWS_MIN, Math.floor(Math.min(1, debt) ** 3 * BATCH_ROWS_MAX));
+  return Math.max(BATCH_ROWS_MIN, Math.floor(shareOfDebt(debt) * BATCH_ROWS_MAX));
 }

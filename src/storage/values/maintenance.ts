@@ -34,7 +34,7 @@ const GROWTH_SHARE = 0.1;
 const GARBAGE_FILES_MIN = 1 / 8;
 /** Each step waits for the event loop and the disk several times, so urgent garbage collection takes larger ones. */
 const URGENT_STEP_FACTOR = 8;
-const URGENT_DEBT = 0.25;
+const URGENT_DEBT = 0.5;
 const MIGRATION_STEP_ROWS = 1000;
 /** After this many steps, the migration saves its position, and has the tree compact the rows that it replaced. */
 const MIGRATION_STEPS_PER_SAVE = 512;
