@@ -131,7 +131,7 @@ export class ByteWriter {
   rawLatin1(value: string): this {
     this.reserve(value.length);
     const { buffer, used } = this;
-    if (value.length > SHORT_TEXT_BYTES) buffer.write(value, used, 'latin1');
+    if (value.length > SHORT_TEXT_BYTES) writeLatin1(value, buffer, used);
     else for (let at = 0; at < value.length; at++) buffer[used + at] = value.charCodeAt(at);
     this.used += value.length;
     return this;
@@ -231,7 +231,7 @@ export class ByteReader {
     const length = this.varint();
     this.ensureAvailable(length);
     this.position += length;
-    return this.buffer.toString('latin1', this.position - length, this.position);
+    return (this.buffer as Latin1Buffer).latin1Slice(this.position - length, this.position);
   }
 
   text(): string {
@@ -290,6 +290,17 @@ export function allocateShortLived(bytes: number): Buffer {
   return new BufferView(slab, slabUsed - bytes, bytes);
 }
 
+/** The native methods behind `toString` and `write`, which take as long to check their arguments as to copy a short key. */
+interface Latin1Buffer extends Buffer {
+  latin1Slice(start: number, end: number): string;
+  latin1Write(text: string, offset: number, length: number): number;
+}
+
+/** The text must fit. */
+export function writeLatin1(text: string, out: Buffer, offset: number): void {
+  (out as Latin1Buffer).latin1Write(text, offset, text.length);
+}
+
 const NO_BYTES = Buffer.alloc(0);
 
 /**
@@ -297,7 +308,7 @@ const NO_BYTES = Buffer.alloc(0);
  * than a `Buffer`.
  */
 export function toLatin1(bytes: Buffer): string {
-  return bytes.length === 0 ? '' : bytes.toString('latin1');
+  return bytes.length === 0 ? '' : (bytes as Latin1Buffer).latin1Slice(0, bytes.length);
 }
 
 /** Converts strings and buffers to command arguments, in the form in which clients send them. */

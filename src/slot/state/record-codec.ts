@@ -12,7 +12,7 @@
  */
 
 import type { Configuration } from '../../raft/message.js';
-import { allocateShortLived, ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { allocateShortLived, ByteReader, ByteWriter, FormatError, writeLatin1 } from '../../util/bytes.js';
 import { KINDS_BY_CODE } from '../../util/data-types.js';
 import { decodeList } from '../model/list-codec.js';
 import type { KeyRecord } from '../model/txn.js';
@@ -77,7 +77,7 @@ function encodeText(text: string | Buffer, expireAtMs: number | undefined): Buff
     out.writeUInt32BE(Math.floor(expireAtMs / 4294967296), 3);
     out.writeUInt32BE(expireAtMs % 4294967296, 7);
   }
-  if (typeof text === 'string') out.write(text, headerBytes, 'latin1');
+  if (typeof text === 'string') writeLatin1(text, out, headerBytes);
   else out.set(text, headerBytes);
   return out;
 }

@@ -292,6 +292,7 @@ export class SlotState {
     cachedRecords.put(cached, previous);
     cached.epoch = buffer.epoch;
     buffer.active.records.put(cached);
+    if (record === undefined) buffer.active.mayHaveTombstones = true;
     return cached;
   }
 
@@ -378,7 +379,7 @@ export class SlotState {
   thaw(): void {
     const layer = this.buffer.thaw();
     this.pages.onWritten(layer);
-    if (layer.stateId !== this.stateId || !this.isFullyCached) return;
+    if (layer.stateId !== this.stateId || !this.isFullyCached || !layer.mayHaveTombstones) return;
     // A tombstone is unnecessary while the cache is complete.
     for (const written of layer.records)
       if (written.record === undefined && this.cachedRecords.get(written.name) === written)

@@ -31,6 +31,8 @@ class Memtable<Row extends object> extends SortedSet<Row> {
 
 export class Layer {
   readonly records = new Memtable(RECORDS);
+  /** False if `records` has no deletions. */
+  mayHaveTombstones = false;
   /** If a key is in both tables of records, this one has its older version. */
   readonly packed = new PackedRecords();
   readonly pages = new Memtable(PAGES);
