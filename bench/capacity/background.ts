@@ -27,7 +27,7 @@ export async function runBackground(args: readonly string[]): Promise<Verdict> {
     args: [...args],
     options: {
       seconds: { type: 'string', default: '8' },
-      keys: { type: 'string', default: '150000' },
+      keys: { type: 'string', default: '100000' },
       'value-bytes': { type: 'string', default: '1000' },
       only: { type: 'string' },
     },
@@ -37,7 +37,11 @@ export async function runBackground(args: readonly string[]): Promise<Verdict> {
   const cluster = await TalusCluster.start({ args: ['--slots', `${SLOTS}`], environment });
   const bench = new Bench(cluster, report, Number(values.keys), Number(values.seconds));
   try {
-    await bench.fill('default', (n) => ['SET', `cold:${n}`, text(Number(values['value-bytes']))]);
+    await bench.fill(
+      'default',
+      (n) => ['SET', `cold:${n}`, text(Number(values['value-bytes']))],
+      3 * Number(values.keys),
+    );
     if (values.only !== 'clients') await bench.measureIdleCheck();
     if (values.only !== 'check') await bench.measureClients();
   } finally {

@@ -490,7 +490,7 @@ export function toNodeSettings(config: NodeConfig): NodeSettings {
       bytesPerSecond: config.verifyBytesPerSecond,
       intervalMs: config.verifyIntervalSeconds * 1000,
       stepBytes: VERIFY_STEP_BYTES,
-      idleStepBytes: 16 * VERIFY_STEP_BYTES,
+      idleStepBytes: 32 * VERIFY_STEP_BYTES,
     },
     checkpoint: toCheckpointSettings(config),
     valueLog: valueLogSettingsFor(config.freeBytesMin),

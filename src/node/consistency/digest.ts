@@ -86,7 +86,7 @@ const HASH_BUFFER_BYTES = 64 * 1024;
  */
 const ROW_COST_BYTES = 256;
 /** The most that is read and hashed at a time. The cursor reads one more row, and each read has a high fixed cost. */
-const BATCH_ROWS = { min: 255, max: 999 };
+const BATCH_ROWS = { min: 127, max: 999 };
 const BATCH_BYTES_MAX = 256 * 1024;
 
 export const SKIPPED = { kind: 'skipped' } as const;
@@ -202,7 +202,10 @@ class RangeHasher {
       buffered: (row, key) => [key, kind.value(row)],
     };
     for (let from: Buffer | undefined = range.from; from !== undefined && this.source.buffer.isValid(); ) {
-      const count = this.budget > BATCH_BYTES_MAX ? BATCH_ROWS.max : BATCH_ROWS.min;
+      // Rows beyond the budget would be read in vain.
+      const rowsLeft =
+        this.rows === 0 ? 0 : Math.ceil(this.budget / (ROW_COST_BYTES + this.bytes / this.rows));
+      const count = Math.min(BATCH_ROWS.max, Math.max(BATCH_ROWS.min, rowsLeft));
       const limited: BatchRange = { ...range, from, count, bytesMax: Math.min(BATCH_BYTES_MAX, this.budget) };
       const batch = await readMerged(this.source, reader, limited, (rows, next) => {
         from = next;

@@ -4,7 +4,9 @@
  * Buffers are copied rather than transferred. Once a thread has transferred one, V8 checks on every access to any
  * buffer whether it is still there, which makes loops over bytes up to twice as slow.
  */
+
 import type { MessagePort, Worker } from 'node:worker_threads';
+import { ChurnMap } from '../../util/churn-map.js';
 import { ErrorCopies, type ErrorCopy } from './error-copies.js';
 
 type Message =
@@ -20,7 +22,10 @@ export type Port = MessagePort | Worker;
 /** `Remote` has the methods of the other side. Each takes at most one argument. */
 export class Channel<Remote> {
   readonly errors = new ErrorCopies();
-  private readonly pending = new Map<number, { resolve(value: never): void; reject(error: Error): void }>();
+  private readonly pending = new ChurnMap<
+    number,
+    { resolve(value: never): void; reject(error: Error): void }
+  >();
   private lastId = 0;
   private failure: Error | undefined;
 
@@ -50,7 +55,7 @@ export class Channel<Remote> {
   /** Rejects all pending and future calls. */
   close(failure: Error): void {
     this.failure ??= failure;
-    for (const { reject } of this.pending.values()) reject(failure);
+    for (const [, { reject }] of this.pending) reject(failure);
     this.pending.clear();
   }
 

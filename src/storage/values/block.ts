@@ -16,7 +16,7 @@
  * written to or read from the wrong place therefore fails verification.
  */
 import { crc32c } from '@node-rs/crc32';
-import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { allocateShortLived, ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { CorruptionError } from '../corruption.js';
 import type { Slabs } from '../engine/packed-batch.js';
 import { compressedBytesMax, compressSnappy, decompressSnappy } from '../snappy.js';
@@ -115,37 +115,32 @@ export class Block {
 
   /** Returns a copy of the key's value. Throws `CorruptionError` if another row is at its position. */
   value(key: Buffer, extent: ValueExtent): Buffer {
-    return this.copy(
-      key,
-      extent,
-      this.decompress(extent.position + ROW_OVERHEAD_BYTES + key.length + extent.valueBytes),
-    );
-  }
-
-  /** Like `value`, for several keys. */
-  values(wanted: readonly { readonly key: Buffer; readonly pointer: ValueExtent }[]): Buffer[] {
-    if (wanted.length === 1) return [this.value(wanted[0]!.key, wanted[0]!.pointer)];
-    const rows = this.decompress(Infinity);
-    return wanted.map(({ key, pointer }) => this.copy(key, pointer, rows));
-  }
-
-  /** Returns undefined for a legacy block. The result is valid until any block is read again. */
-  private decompress(prefixBytes: number): Buffer | undefined {
-    return this.isLegacy
+    const end = extent.position + ROW_OVERHEAD_BYTES + key.length + extent.valueBytes;
+    const rows = this.isLegacy
       ? undefined
-      : decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, prefixBytes, scratchFor);
+      : decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, end, scratchFor);
+    const found = this.slice(key, extent, rows);
+    const value = Buffer.allocUnsafe(found.length);
+    value.set(found);
+    return value;
   }
 
-  private copy(key: Buffer, { position, valueBytes }: ValueExtent, rows: Buffer | undefined): Buffer {
+  /** Like `value`, for several keys. The results may share a larger buffer. */
+  values(wanted: readonly { readonly key: Buffer; readonly pointer: ValueExtent }[]): Buffer[] {
+    if (wanted.length === 1 || this.isLegacy)
+      return wanted.map(({ key, pointer }) => this.value(key, pointer));
+    const rows = decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, Infinity, allocateShortLived);
+    return wanted.map(({ key, pointer }) => this.slice(key, pointer, rows));
+  }
+
+  private slice(key: Buffer, { position, valueBytes }: ValueExtent, rows: Buffer | undefined): Buffer {
     const found = rows === undefined ? this.legacyValue(key, position) : this.find(rows, key, position);
     if (found?.length !== valueBytes)
       throw corruptBlock(
         this.location,
         'the value log is corrupt; the value stored here belongs to a different key than the one requested',
       );
-    const value = Buffer.allocUnsafe(valueBytes);
-    value.set(found);
-    return value;
+    return found;
   }
 
   private find(rows: Buffer, key: Buffer, position: number): Buffer | undefined {

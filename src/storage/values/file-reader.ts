@@ -4,6 +4,7 @@
  * Reads share libuv's thread pool with the binlog's writes, so only a few run at a time, and the rest wait
  * here in order. Waiting reads of neighboring ranges are merged, because a busy event loop completes few reads per second.
  */
+import { Slicer } from '../../util/bytes.js';
 import { Queue } from '../../util/queue.js';
 import { toReadError } from '../corruption.js';
 import type { Files, ReadFile } from '../files.js';
@@ -15,7 +16,7 @@ const MERGED_BYTES_MAX = 512 * 1024;
 const MERGED_GAP_BYTES_MAX = 32 * 1024;
 /** With the default file size, this covers 128 GiB. In a larger log, some reads have to open their file. */
 const OPEN_FILES_MAX = 2048;
-const SCRATCH_BYTES = 32 * 1024;
+export const SCRATCH_BYTES = 32 * 1024;
 
 interface OpenFile {
   readonly opening: Promise<ReadFile>;
@@ -40,7 +41,7 @@ export class ValueFileReader {
   /** The last read in `waiting`, whose range may still grow. */
   private last: { readonly range: Range; readonly bytes: Promise<Buffer> } | undefined;
   private inFlight = 0;
-  private scratch: Buffer | undefined;
+  private scratch: Slicer | undefined;
 
   constructor(private readonly files: Files) {}
 
@@ -87,13 +88,18 @@ export class ValueFileReader {
    */
   readBlockNow(pointer: ValuePointer, mayBeSlow = false): Block | undefined {
     const { file, offset, blockBytes } = pointer;
+    let bytes = this.readNow(file, offset, blockBytes);
+    if (bytes === undefined && mayBeSlow)
+      bytes = this.files.readNow?.(valueFilePath(file), offset, blockBytes);
+    return bytes && new Block(bytes, pointer);
+  }
+
+  /** Like `readBlockNow`, for any range of up to `SCRATCH_BYTES`. */
+  readNow(file: number, offset: number, length: number): Buffer | undefined {
     const { handle } = this.open.get(file) ?? this.openFile(file);
-    if (handle === undefined || blockBytes > SCRATCH_BYTES) {
-      const bytes = mayBeSlow ? this.files.readNow?.(valueFilePath(file), offset, blockBytes) : undefined;
-      return bytes && new Block(bytes, pointer);
-    }
-    this.scratch ??= Buffer.allocUnsafeSlow(SCRATCH_BYTES);
-    return new Block(this.scratch.subarray(0, handle.readNow(offset, blockBytes, this.scratch)), pointer);
+    if (handle === undefined || length > SCRATCH_BYTES) return undefined;
+    this.scratch ??= new Slicer(Buffer.allocUnsafeSlow(SCRATCH_BYTES));
+    return this.scratch.slice(0, handle.readNow(offset, length, this.scratch.bytes));
   }
 
   /** Closes a file, and resolves when no earlier call to `read` can still need it. */

@@ -4,10 +4,12 @@
  * Garbage collection may delete a file between the two steps. The tree then has a newer pointer, so the read
  * starts over.
  */
+
 import { CorruptionError, catchCorruption } from '../corruption.js';
 import type { Engine, EngineIterator, EngineRange, EngineRow, ReadOptions } from '../engine/engine.js';
 import { rangeAfter } from '../engine/rows.js';
-import { type Block, valueFilePath } from './block.js';
+import { Block, valueFilePath } from './block.js';
+import { SCRATCH_BYTES } from './file-reader.js';
 import { isHeadEnough } from './inline-reader.js';
 import type { ValueLogDeps } from './options.js';
 import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
@@ -15,8 +17,8 @@ import type { ValueFiles } from './value-files.js';
 
 /** One step of a scan ends after this many bytes of values. */
 const STEP_BYTES = 1024 * 1024;
-/** Pointers beyond `STEP_BYTES` are read in vain, so a step that may find pointers requests few rows. */
-const STEP_ROWS_MAX = 256;
+/** Pointers beyond `STEP_BYTES` are read in vain, so a step requests few rows while recent values were large. */
+const STEP_ROWS = { min: 256, max: 1024 };
 /** Blocks are identified by one number: the file number times this, plus the offset. */
 const FILE_BYTES_LIMIT = 2 ** 32;
 
@@ -27,6 +29,8 @@ type Values = (Buffer | undefined)[];
 type BlockRead = { readonly key: Buffer; readonly pointer: ValuePointer; readonly at: number }[];
 
 export class ValueReader {
+  private stepRows = STEP_ROWS.min;
+
   constructor(
     private readonly deps: Pick<ValueLogDeps, 'layout' | 'listener' | 'readInline'>,
     private readonly tree: Engine,
@@ -64,7 +68,7 @@ export class ValueReader {
     const mayReadBlocks = range.headsOnly !== true && this.files.byNumber.size > 0;
     for (;;) {
       const { removals } = this.files;
-      const all = await readOneStep(this.tree, range, mayReadBlocks ? Math.min(count, STEP_ROWS_MAX) : count);
+      const all = await readOneStep(this.tree, range, mayReadBlocks ? Math.min(count, this.stepRows) : count);
       if (!all.some(([, value]) => isMarked(value))) return all;
       if (range.headsOnly === true)
         return all.map(([key, value]) => [key, layout.isSeparable(key) ? inlinePart(value) : value]);
@@ -97,6 +101,10 @@ export class ValueReader {
       count++;
       if (bytes >= STEP_BYTES) break;
     }
+    this.stepRows = Math.max(
+      STEP_ROWS.min,
+      Math.min(STEP_ROWS.max, Math.ceil((count * STEP_BYTES) / (bytes + 1))),
+    );
     return count;
   }
 
@@ -133,21 +141,29 @@ export class ValueReader {
     }
     // All reads are requested before anything is awaited, which keeps their files from being deleted.
     const pending: Promise<void>[] = [];
-    // A checkpoint writes in key order, so the blocks of a scan form runs. Reading them in order lets them be merged.
-    for (const id of Float64Array.from(reads.keys()).sort()) {
-      const read = reads.get(id)!;
-      if (!this.tryReadInline(read, values)) pending.push(this.readValues(read, values));
-    }
+    for (const run of adjacentRuns(reads))
+      if (!this.tryReadInline(run, values))
+        for (const read of run) pending.push(this.readValues(read, values));
     await Promise.all(pending);
     return values;
   }
 
   /** A trip through the thread pool costs more than a cached read. */
-  private tryReadInline(read: BlockRead, values: Values): boolean {
+  private tryReadInline(run: readonly BlockRead[], values: Values): boolean {
+    const { file, offset } = run[0]![0]!.pointer;
+    const length = endOf(run.at(-1)![0]!.pointer) - offset;
     try {
-      const block = this.deps.readInline?.(() => this.files.reader.readBlockNow(read[0]!.pointer));
-      if (block !== undefined) copyValues(block, read, values);
-      return block !== undefined;
+      const bytes = this.deps.readInline?.(() => this.files.reader.readNow(file, offset, length));
+      if (bytes === undefined) return false;
+      for (const read of run) {
+        const { pointer } = read[0]!;
+        copyValues(
+          new Block(bytes.subarray(pointer.offset - offset, endOf(pointer) - offset), pointer),
+          read,
+          values,
+        );
+      }
+      return true;
     } catch {
       // The asynchronous read reports the error.
       return false;
@@ -166,6 +182,27 @@ export class ValueReader {
     }
     copyValues(block, read, values);
   }
+}
+
+function endOf({ offset, blockBytes }: ValuePointer): number {
+  return offset + blockBytes;
+}
+
+/** A checkpoint writes in key order, so the blocks of a scan form runs, each of which takes only one read. */
+function adjacentRuns(reads: ReadonlyMap<number, BlockRead>): BlockRead[][] {
+  const runs: BlockRead[][] = [];
+  let [start, end] = [-1, -1];
+  for (const id of Float64Array.from(reads.keys()).sort()) {
+    const read = reads.get(id)!;
+    const isAdjacent = id === end;
+    end = id + read[0]!.pointer.blockBytes;
+    if (isAdjacent && end - start <= SCRATCH_BYTES) runs.at(-1)!.push(read);
+    else {
+      runs.push([read]);
+      start = id;
+    }
+  }
+  return runs;
 }
 
 function copyValues(block: Block, read: BlockRead, values: Values): void {
