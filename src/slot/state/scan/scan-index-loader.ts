@@ -36,7 +36,7 @@ export class LoadProgress {
   /** See `View.taskResult`. */
   taskResult: unknown;
   recordFaults = 0;
-  /** Set from the first fault that involves pages, or after repeated faults for records, until the command completes. */
+  /** Set from the first fault that may load much, or after repeated faults for records, until the command completes. */
   restarts: Restarts | undefined;
   /** The bytes of pages that a read may load. Undefined for a logged command, which must complete. */
   readBytesMax: number | undefined;
