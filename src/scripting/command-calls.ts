@@ -30,6 +30,7 @@ import type { ScriptEngine, ScriptEnvironment } from '../commands/scripts/script
 import { error, type Reply } from '../resp/reply.js';
 import { PageFault, type PageNeed, type ReadContext, type View } from '../slot/model/txn.js';
 import { InvariantError } from '../util/assert.js';
+import { toLatin1 } from '../util/bytes.js';
 import { pushAll } from '../util/lists.js';
 import { scriptCalls } from './call-observer.js';
 import {
@@ -46,8 +47,8 @@ const NOT_ALLOWED = error('ERR This Redis command is not allowed from script');
 const READ_ONLY = error('ERR Write commands are not allowed from read-only scripts.');
 
 /**
- * A run is interrupted to load its missing data once this many commands have executed speculatively, and they are the
- * majority. The second condition keeps the number of reruns logarithmic.
+ * After its first page fault, a run continues for this many commands, or for as many as preceded the fault. The latter
+ * keeps the number of reruns logarithmic.
  */
 const SPECULATIVE_CALLS_MAX = 1000;
 const RECENT_READS = 16;
@@ -63,6 +64,7 @@ export class CommandCalls implements CommandExecutor {
   /** A ring buffer. */
   private readonly recentReads: { readonly request: Request; readonly reply: Reply }[] = [];
   private reads = 0;
+  private guessedCalls: Set<string> | undefined;
 
   constructor(
     private readonly environment: ScriptEnvironment,
@@ -115,7 +117,9 @@ export class CommandCalls implements CommandExecutor {
     if ('level' in spec && this.isTooNew(requiredLevel(spec, originalArgv))) return error(SYNTAX_ERROR);
     const onReply = scriptCalls.observer?.onCall(spec, originalArgv);
     const missed = this.missingPages.length;
-    this.calls++;
+    if (missed === 0) this.calls++;
+    else if (++this.speculativeCalls > Math.max(SPECULATIVE_CALLS_MAX, this.calls))
+      throw new PageFault(this.missingPages);
     const reply = this.dispatch(request);
     if (this.missingPages.length === 0) {
       recordUses(this.environment.view, request, this.context);
@@ -130,6 +134,12 @@ export class CommandCalls implements CommandExecutor {
   /** Prefers a call that differs only in its key. */
   private guessReply({ spec, argv }: Request): Reply | undefined {
     const similar = this.recentReads.filter(({ request }) => request.spec === spec);
+    if (similar.length === 0) return undefined;
+    // A repeated call means that a guess has led the script in a circle.
+    const call = argv.map(toLatin1).join(' ');
+    this.guessedCalls ??= new Set();
+    if (this.guessedCalls.has(call)) return undefined;
+    this.guessedCalls.add(call);
     const best = similar.find(({ request }) =>
       argv.every((arg, at) => at < 2 || request.argv[at]?.equals(arg)),
     );
@@ -199,7 +209,6 @@ export class CommandCalls implements CommandExecutor {
     const needsOnlyKeyData = fault.needs.every(({ kind }) => kind === 'record' || kind === 'page');
     if (!needsOnlyKeyData || fault.isInOtherView) throw fault;
     pushAll(this.missingPages, fault.needs);
-    if (++this.speculativeCalls > Math.max(SPECULATIVE_CALLS_MAX, this.calls / 2)) throw fault;
     rollback?.();
     try {
       return this.environment.view.dryRun(execute);

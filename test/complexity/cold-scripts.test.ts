@@ -1,7 +1,9 @@
 /** Scripts that find their keys as they run must not restart for each key that is not in memory. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { integer } from '../../src/resp/reply.js';
+import { CommandCalls } from '../../src/scripting/command-calls.js';
 import { ColdStore, entryOf } from './cold-store.js';
 
 const KEYS = 1500;
@@ -40,3 +42,15 @@ for (const [title, script, inlineReadMicros, isCrossSlot] of [
     const attempts = slot.argumentsProcessed / argv.length;
     assert.ok(attempts <= ATTEMPTS_MAX, `${attempts} attempts`);
   });
+
+test('a guessed reply does not lead a script around its chain of keys', async (t) => {
+  const length = 20;
+  const store = await ColdStore.create(
+    Array.from({ length }, (_, at) => command('hset', at + 1, 'next', at + 2)),
+  );
+  t.after(() => store.close());
+  const calls = t.mock.method(CommandCalls.prototype, 'call').mock;
+  const slot = await store.open({ poolBytes: 65_536 });
+  assert.deepEqual(await slot.coordinate([command('eval', CHAIN, 0)]), [integer(length)]);
+  assert.ok(calls.callCount() <= 2 * length ** 2, `${calls.callCount()} calls`);
+});
