@@ -1,7 +1,9 @@
 /** A node with a small buffer pool, whose table has a size limit. */
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { Redis } from 'ioredis';
+import { memoryLimits } from '../../src/runtime/memory-limit.js';
 import { clusterForTest } from '../../testkit/fixtures.js';
 import { within } from '../../testkit/wait.js';
 
@@ -9,7 +11,11 @@ const USED = 'talus_table_used_bytes{table="default"}';
 const names = (prefix: string, length: number) => Array.from({ length }, (_, at) => `${prefix}${at}`);
 
 async function start(t: TestContext, maxmemory: string) {
-  const environment = { TALUS_POOL_BYTES: '4mb', TALUS_CLIENT_OUTPUT_BUFFER_MAX: '16mb' };
+  const environment = {
+    TALUS_POOL_BYTES: '4mb',
+    TALUS_CLIENT_OUTPUT_BUFFER_MAX: '16mb',
+    TALUS_MEMORY_PERCENT: `${(100 * 400 * 2 ** 20) / memoryLimits().totalBytes}`,
+  };
   const cluster = await clusterForTest(t, { nodes: 1, args: ['--manager'], environment });
   const client = new Redis(cluster.port).on('error', () => {});
   t.after(() => client.disconnect());
@@ -19,19 +25,28 @@ async function start(t: TestContext, maxmemory: string) {
   return { cluster, client, untilUsed };
 }
 
-test('commands on many large strings keep few of them in memory', async (t) => {
+test('a command on many large strings keeps few of them in memory', async (t) => {
   const { client, untilUsed } = await start(t, '1gb');
-  const keys = names('key', 1500);
+  const keys = names('key', 2100);
   await client.set('keep', 1);
-  for (const key of keys) await client.set(key, 'x'.repeat(60_000));
-  await client.save();
+  // Small checkpoints keep the written values out of the pool's peak.
+  for (let at = 0; at < keys.length; at += 50) {
+    await Promise.all(keys.slice(at, at + 50).map((key) => client.set(key, 'x'.repeat(60_000))));
+    await client.save();
+  }
   assert.equal(await client.exists(keys), keys.length);
-  await assert.rejects(client.mget(keys), /larger than client-output-buffer-max/);
+  assert.equal(await client.watch(keys), 'OK');
+  await client.unwatch();
+  assert.equal(await client.unlink(keys.splice(1400)), 700);
+  const peakBytes = Number(/_pool:.*peak=(\d+)/.exec(await client.info('memory'))?.[1]);
+  t.diagnostic(`${peakBytes} bytes in the pool`);
+  assert.ok(peakBytes < 30e6, `${peakBytes} bytes in the pool`);
   assert.deepEqual(new Set(await Promise.all(keys.map((key) => client.strlen(key)))), new Set([60_000]));
-  assert.equal(await client.unlink(keys), keys.length);
+  await assert.rejects(client.mget(keys), /larger than client-output-buffer-max/);
+  const lengths = await client.multi(keys.slice(0, 400).map((key) => ['strlen', key])).exec();
+  assert.deepEqual(lengths, Array(400).fill([null, 60_000]));
+  await client.unlink(keys);
   await untilUsed(32);
-  const peakBytes = Number(/_pool:.*peak\w*=(\d+)/.exec(await client.info('memory'))?.[1]);
-  assert.ok(peakBytes > 0 && peakBytes < 40e6, `${peakBytes} bytes in the pool`);
 });
 
 test('a measurement and a deletion agree on the size of a hash', async (t) => {

@@ -59,6 +59,7 @@ const watch = {
   transactionRole: 'watch',
   touches: 'never',
   // Runs on each slot that holds a watched key. The connection keeps the replies for its EXEC.
+  isBlind: () => true,
   read: (view, args) => bulk(view.watch(args.slice(1))),
 } as const satisfies ReadCommand;
 

@@ -39,7 +39,7 @@ import {
 import { bodyCount } from '../model/value-body.js';
 import type { ExpiryEntry } from '../state/expiry/expiry-window.js';
 import { hasExpired } from '../state/keyspace.js';
-import { expiresWithFields, expiryOf } from '../state/pool/cached-record.js';
+import { type CachedRecord, expiresWithFields, expiryOf } from '../state/pool/cached-record.js';
 import type { Loader } from '../state/pool/loader.js';
 import { signatureOfNeeds } from '../state/pool/pins.js';
 import { LoadProgress } from '../state/scan/scan-index-loader.js';
@@ -306,17 +306,10 @@ export class EntryExecution<R> {
     const { name } = due;
     const cached = this.state.findHead(name);
     if (cached === undefined) throw new PageFault([expiringRecord(due)]);
-    const expiresAtMs = cached === 'absent' ? undefined : expiryOf(cached.record);
-    if (hasExpired(expiresAtMs, this.entry.timeMs)) {
+    if (cached !== 'absent' && hasExpired(expiryOf(cached.record), this.entry.timeMs)) {
       const indexRecord = this.state.internal.get(INDEX_RECORD);
       if (indexRecord !== undefined) this.indexUpdater.onDelete(indexRecord, name);
-      this.expiredKeys++;
-      const record = cached === 'absent' ? undefined : cached.record;
-      if (typeof record === 'object' && record.kind === 'hash' && expiresWithFields(record)) {
-        this.expiredFields += bodyCount(record.body);
-        this.notify(name, 'h', 'hexpired');
-        this.notify(name, 'g', 'del');
-      } else this.notify(name, 'x', 'expired');
+      this.onKeyExpired(cached);
       return this.state.publish(name, undefined);
     }
     if (this.fieldsLeft === 0) return this.state.expiry.add(due);
@@ -332,6 +325,15 @@ export class EntryExecution<R> {
     this.fieldsLeft -= removed;
     this.expiredFields += removed;
     if (removed > 0) this.notify(name, 'h', 'hexpired');
+  }
+
+  private onKeyExpired({ name, record }: CachedRecord): void {
+    this.expiredKeys++;
+    if (typeof record === 'object' && record.kind === 'hash' && expiresWithFields(record)) {
+      this.expiredFields += bodyCount(record.body);
+      this.notify(name, 'h', 'hexpired');
+      this.notify(name, 'g', 'del');
+    } else this.notify(name, 'x', 'expired');
   }
 
   private notify(name: string, eventClass: string, event: string): void {
@@ -415,18 +417,19 @@ export class EntryExecution<R> {
       command.kind === 'index'
         ? this.indexUpdater.apply(txn, command.message)
         : this.stateMachine.applyInternal(txn, eviction ?? command);
-    const expired = eviction?.keys.map(toKeyName).filter((name) => this.hasKeyExpired(name)) ?? [];
+    const expired = eviction?.keys.flatMap((key) => this.findExpired(key) ?? []) ?? [];
     this.publish(txn);
     if (eviction) this.evictedKeys += txn.notices.length;
-    this.expiredKeys += expired.length;
-    for (const name of expired) this.notify(name, 'x', 'expired');
+    for (const cached of expired) this.onKeyExpired(cached);
     this.resetProgress();
     return reply;
   }
 
-  private hasKeyExpired(name: string): boolean {
-    const cached = this.state.lookUp(name);
-    return typeof cached === 'object' && hasExpired(expiryOf(cached.record), this.entry.timeMs);
+  private findExpired(key: Buffer): CachedRecord | undefined {
+    const cached = this.state.lookUp(toKeyName(key));
+    return typeof cached === 'object' && hasExpired(expiryOf(cached.record), this.entry.timeMs)
+      ? cached
+      : undefined;
   }
 
   private withEvictableKeys(command: EvictCommand): EvictCommand {

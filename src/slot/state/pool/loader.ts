@@ -495,6 +495,9 @@ export class Loader implements InlinePageLoader {
         : 0;
       if (read && bytes > 0) {
         this.addLoadedBytes(read, bytes);
+        // The reply may be tiny, so strings fail a read only if the node has no room for them.
+        const roomBytes = Math.max(0, this.deps.env.memory.root.limitBytes - read.readBytesMax!);
+        read.exemptBytes = Math.min(read.exemptBytes + bytes, roomBytes);
         this.member.reportUsage(this.cleanBytes);
       }
       size = nextBatchSize(size, bytes);

@@ -76,6 +76,8 @@ export class Restarts {
   readonly pinnedPages: PageId[] = [];
   /** The size of the pages that were loaded for the command and are pinned, without `bytesAhead`. */
   bytesLoaded = 0;
+  /** The part of `bytesLoaded` that does not count toward `readBytesMax`. */
+  exemptBytes = 0;
   /** `LoadProgress.readBytesMax` at the last fault. */
   readBytesMax: number | undefined;
   isStreaming = false;
@@ -95,7 +97,7 @@ export class Restarts {
   ) {}
 
   get isOverLimit(): boolean {
-    return this.bytesLoaded > (this.readBytesMax ?? Number.POSITIVE_INFINITY);
+    return this.bytesLoaded - this.exemptBytes > (this.readBytesMax ?? Number.POSITIVE_INFINITY);
   }
 
   private get work(): number {
