@@ -7,7 +7,11 @@ import { groupIntoBatches, isSelfContained } from './batches.js';
 import { OPERATION_TESTS } from './operations.js';
 
 const UNIT_DIRECTORIES = ['.', 'commands', 'raft', 'resp', 'slot'];
-const TIMING_SENSITIVE = ['async-failover', 'hostile', 'kill'].map((name) => `cluster/${name}.test`);
+const TIMING_SENSITIVE = [
+  ...['async-failover', 'hostile', 'kill'].map((name) => `cluster/${name}.test`),
+  // After `+switch-master`, ioredis waits only two seconds for a reply before it sends the command again.
+  'clients/sentinel.long',
+];
 /** These take the longest, and would run alone at the end unless they started first. */
 const SLOWEST = ['deploy/operations.long', 'cluster/released-data.long', 'sim/seeds.test'];
 

@@ -27,6 +27,7 @@ export interface NodeHeartbeatEvents {
 }
 
 interface PeerLiveness {
+  readonly connectedAtMs: number;
   /** In the future during a stall that the peer has announced. */
   lastSeenMs: number;
   silent: boolean;
@@ -73,12 +74,19 @@ export class NodeHeartbeat {
     return this.isReachable(peer) && this.peers.get(peer)?.stopping === false;
   }
 
+  /** Returns the age of the connection to the peer, or 0 if there is none. */
+  connectedMs(peer: NodeId): number {
+    const liveness = this.peers.get(peer);
+    return liveness === undefined ? 0 : this.env.monotonicMs() - liveness.connectedAtMs;
+  }
+
   get isAnyPeerAvailable(): boolean {
     return [...this.peers.keys()].some((peer) => this.isAvailable(peer));
   }
 
   onConnected(peer: NodeId): void {
-    this.peers.set(peer, { lastSeenMs: this.env.monotonicMs(), silent: false, stopping: false });
+    const nowMs = this.env.monotonicMs();
+    this.peers.set(peer, { connectedAtMs: nowMs, lastSeenMs: nowMs, silent: false, stopping: false });
     this.events.onPeerUp(peer);
   }
 
