@@ -9,7 +9,8 @@ import { hash32 } from '../../src/slot/model/key-encoding.js';
 import type { CommandEntry } from '../../src/slot/model/log-entry.js';
 import { decodeEntry } from '../../src/slot/model/log-entry.js';
 import type { CommandBatch } from '../../src/slot/model/request-body.js';
-import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
+import type { Layer } from '../../src/slot/state/buffer/layer.js';
+import { cachedBytes, toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
 import type { CachePolicy } from '../../src/slot/state/pool/record-cache.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
 import { runs } from '../property-runs.js';
@@ -22,6 +23,32 @@ const STEPS = 60;
 
 test('replies match the model in any history of entries, checkpoints, evictions, clears and restarts', async () => {
   for (let seed = 1; seed <= runs(SEEDS); seed++) await new Scenario(seed).run();
+});
+
+test('overwriting a string changes neither a snapshot nor a frozen layer', async () => {
+  const harness = new StateHarness(seededRandom(1));
+  await harness.open();
+  const { state } = harness;
+  const set = (text: string) =>
+    state.publish('key', { kind: 'string', value: Buffer.from(text), expireAtMs: undefined });
+  const valuesOf = ({ records }: Layer) => [...records].map(({ record }) => record);
+  for (const text of ['first', 'in the snapshot']) set(text);
+  const [snapshot] = state.buffer.snapshot().layers();
+  for (const text of ['second', 'frozen']) set(text);
+  const frozen = state.buffer.freeze();
+  set('active');
+  assert.deepEqual([snapshot!, frozen, state.buffer.active].flatMap(valuesOf), [
+    'in the snapshot',
+    'frozen',
+    'active',
+  ]);
+  state.thaw();
+  state.buffer.freeze();
+  state.thaw();
+  for (const text of ['after a checkpoint', 'last']) set(text);
+  assert.deepEqual(valuesOf(state.buffer.active), ['last']);
+  const bytes = cachedBytes(state.cachedRecords.get('key')!);
+  assert.deepEqual([state.buffer.bytes, state.cachedRecords.recordBytes], [bytes, bytes]);
 });
 
 class Scenario {

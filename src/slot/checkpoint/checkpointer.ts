@@ -442,9 +442,9 @@ export class Checkpointer {
   /** Returns the slot's unfrozen data as a fraction of the amount at which it stalls. */
   private fillOf({ state, awaitsCheckpoint }: CheckpointTarget): number {
     if (awaitsCheckpoint) return 1;
-    const { bytes, pages } = state.buffer.active;
+    const { bytes, batchBytes } = state.buffer.active;
     const { checkpointBytesMax, slotDirtyBytesMax } = this.settings;
-    return Math.max(bytes / slotDirtyBytesMax, (bytes - pages.bytes) / checkpointBytesMax);
+    return Math.max(bytes / slotDirtyBytesMax, batchBytes / checkpointBytesMax);
   }
 
   private dueSlots(): CheckpointTarget[] {

@@ -288,12 +288,27 @@ export class SlotState {
       cachedRecords.onBypassed(uncached, previous);
       return uncached;
     }
-    const cached = order.createRecord(previous?.name ?? name, record && toCompactRecord(record), previous);
+    const compact = record && toCompactRecord(record);
+    if (typeof compact === 'string' && previous !== undefined && this.tryOverwrite(previous, compact))
+      return previous;
+    const cached = order.createRecord(previous?.name ?? name, compact, previous);
     cachedRecords.put(cached, previous);
     cached.epoch = buffer.epoch;
     buffer.active.records.put(cached);
     if (record === undefined) buffer.active.mayHaveTombstones = true;
     return cached;
+  }
+
+  /** Of those that observe a change, only `usage` can tell two strings without an expiry apart. */
+  private tryOverwrite(cached: CachedRecord, text: string): boolean {
+    const { buffer } = this;
+    if (typeof cached.record !== 'string' || this.usage !== undefined || !buffer.isMutable(cached.epoch))
+      return false;
+    const deltaBytes = this.cachedRecords.overwrite(cached, text);
+    if (cached.epoch === buffer.epoch) buffer.active.records.bytes += deltaBytes;
+    else buffer.active.records.put(cached);
+    cached.epoch = buffer.epoch;
+    return true;
   }
 
   publishInternal(changes: InternalChanges): void {

@@ -5,9 +5,19 @@
 
 import type { EngineWrite } from '../../../storage/engine/engine.js';
 import { SortedSet } from '../../../util/sorted-set.js';
+import { RECORD_OVERHEAD_BYTES } from '../pool/cached-record.js';
 import { ExpiryTable } from './expiry-table.js';
 import { PackedRecords } from './packed-records.js';
-import { INTERNAL, PAGES, POSTINGS, RECLAIMS, RECORDS, type RowKind, type RowTable } from './row-kinds.js';
+import {
+  INTERNAL,
+  PAGES,
+  POSTINGS,
+  RECLAIMS,
+  RECORDS,
+  ROW_OVERHEAD_BYTES,
+  type RowKind,
+  type RowTable,
+} from './row-kinds.js';
 
 class Memtable<Row extends object> extends SortedSet<Row> {
   bytes = 0;
@@ -61,6 +71,11 @@ export class Layer {
     let bytes = 0;
     for (const table of this.tables) bytes += table.bytes;
     return bytes;
+  }
+
+  /** The approximate size of the batch that writes all rows other than pages. */
+  get batchBytes(): number {
+    return this.bytes - this.pages.bytes - this.records.size * (RECORD_OVERHEAD_BYTES - ROW_OVERHEAD_BYTES);
   }
 
   get isEmpty(): boolean {

@@ -56,7 +56,7 @@ export interface PageRow {
 
 const EMPTY = Buffer.alloc(0);
 /** The memory that a row takes in addition to its name and value. */
-const ROW_OVERHEAD_BYTES = 96;
+export const ROW_OVERHEAD_BYTES = 96;
 const MAP_ENTRY_BYTES = 40;
 
 export const RECORDS: RowKind<CachedRecord> = {

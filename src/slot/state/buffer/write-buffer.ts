@@ -27,7 +27,7 @@ export class WriteBuffer implements BufferView {
   frozen: Layer | undefined;
   /**
    * Advances whenever a checkpoint or a snapshot takes the active rows. A cached record or page carries the epoch of
-   * its write, or 0 if it was loaded. Only a row of the current epoch may be modified in place.
+   * its write, or 0 if it was loaded.
    */
   epoch = 1;
   private frozenEpoch = 0;
@@ -73,6 +73,11 @@ export class WriteBuffer implements BufferView {
 
   isUnwritten(epoch: number): boolean {
     return epoch > this.writtenEpoch;
+  }
+
+  /** Returns true if no checkpoint or valid snapshot can read a row of this epoch, so that it may be modified in place. */
+  isMutable(epoch: number): boolean {
+    return epoch === this.epoch || !this.isUnwritten(epoch);
   }
 
   /** Moves a key in the expiry index. */

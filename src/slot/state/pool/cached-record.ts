@@ -23,14 +23,14 @@ import {
 } from '../../model/value-body.js';
 
 /**
- * Each new version of a key gets a new `CachedRecord`. Only derived and bookkeeping fields are updated in
- * place.
+ * Each new version of a key gets a new `CachedRecord`. The exception is a small string without an expiry that
+ * replaces another (`RecordCache.overwrite`).
  */
 export interface CachedRecord {
   /** The key as a latin1 string, which is also its map key. No other copy of the key is kept in memory. */
   readonly name: string;
   /** Undefined if the key is known not to exist. */
-  readonly record: CompactRecord | undefined;
+  record: CompactRecord | undefined;
   /**
    * The key's Redis Cluster hash slot, or `HASH_UNKNOWN` until `hashSlotOf` computes it. Always 0 in a
    * range-partitioned table, which is sharded and sorted by key instead of by hash.
@@ -196,7 +196,7 @@ export function hashPositionOf(cached: CachedRecord): number {
  * value. It is about 300 bytes right after a full garbage collection (measured with 300,000 keys), plus the
  * heap growth until the next one.
  */
-const RECORD_OVERHEAD_BYTES = 600;
+export const RECORD_OVERHEAD_BYTES = 600;
 /** Memory overhead of a Buffer, excluding its contents. */
 const BUFFER_OVERHEAD_BYTES = 250;
 

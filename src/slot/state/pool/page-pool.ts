@@ -325,8 +325,7 @@ export class PagePool {
    * that is larger than the dirty data limit is checkpointed so often that nearly every change hits one.
    */
   private applyChanges(before: CachedPage | undefined, changed: ChangedPage): TreePage | undefined {
-    const isMutable =
-      before && (before.epoch === this.buffer.epoch || !this.buffer.isUnwritten(before.epoch));
+    const isMutable = before && this.buffer.isMutable(before.epoch);
     return isMutable && changed.tryApplyInPlace(before.content) ? before.content : changed.poolPage;
   }
 

@@ -82,6 +82,17 @@ export class RecordCache {
     cached.wasRecentlyUsed = previous.wasRecentlyUsed;
   }
 
+  /** Changes a record in place, which spares V8 the promotion of a new one. Returns the change in its size. */
+  overwrite(cached: CachedRecord, text: string): number {
+    const bytesBefore = cachedBytes(cached);
+    cached.record = text;
+    cached.lacksValue = false;
+    cached.lackingBytes = 0;
+    const deltaBytes = cachedBytes(cached) - bytesBefore;
+    this.recordBytes += deltaBytes;
+    return deltaBytes;
+  }
+
   /** Like `put`, for a record that can be loaded again. It is transient unless it is admitted. */
   putLoaded(cached: CachedRecord, previous: CachedRecord | undefined): void {
     this.put(cached, previous);
