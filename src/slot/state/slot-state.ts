@@ -196,8 +196,14 @@ export class SlotState {
   findHead(name: string): CachedRecord | 'absent' | undefined {
     const cached = this.lookUp(name);
     if (typeof cached !== 'object') return cached;
+    if (this.lacksSize(cached)) return undefined;
     cached.wasRecentlyUsed = true;
     return cached.record === undefined ? 'absent' : cached;
+  }
+
+  /** A head that was loaded before `usage` was set must be loaded again, so that its size can be subtracted. */
+  private lacksSize({ lacksValue, lackingBytes }: CachedRecord): boolean {
+    return lacksValue && lackingBytes === 0 && this.usage !== undefined;
   }
 
   /** Like `findHead`, but does not count as a use, and returns the tombstone of a deleted key if it is cached. */
@@ -454,7 +460,8 @@ export class SlotState {
 
   private cacheLoaded(name: string, loaded: Buffer | undefined, isBlind: boolean, mayBeHead: boolean): void {
     const previous = this.lookUp(name);
-    if (previous === 'absent' || (previous !== undefined && (isBlind || !previous.lacksValue))) return;
+    if (previous === 'absent') return;
+    if (previous !== undefined && !(isBlind ? this.lacksSize(previous) : previous.lacksValue)) return;
     // A large value was read only for its size. Deleting many keys must not keep all of theirs in memory.
     const value = isBlind && loaded && loaded.length > TEXT_BYTES_MAX ? withoutStringValue(loaded) : loaded;
     const record = value && decodeRecord(value);

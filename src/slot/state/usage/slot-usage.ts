@@ -47,13 +47,7 @@ export class SlotUsage {
   onKeyChanged(before: CachedRecord | undefined, after: CachedRecord): void {
     const { name, record } = after;
     const bytes = keySize(name, record);
-    // Only a record that was loaded before the measurement began has an unknown size.
-    const lackingBytes = before?.lackingBytes ?? 0;
-    const oldBytes =
-      before?.lacksValue && lackingBytes === 0
-        ? this.bytes / Math.max(1, this.keys)
-        : keySize(name, before?.record) + lackingBytes;
-    const growth = bytes - Math.round(oldBytes);
+    const growth = bytes - keySize(name, before?.record) - (before?.lackingBytes ?? 0);
     if (this.unmeasuredFrom !== undefined) {
       this.inheritedBytes += growth;
       if (!isBefore(this.order.positionOf(after), this.unmeasuredFrom)) return;
