@@ -18,6 +18,10 @@ const MIXES = ['get', 'set'] as const;
 const CLIENT_KEYS = 50_000;
 const ROUNDS = 3;
 const WAIT_MS_MAX = 600_000;
+const TABLES = ['indexed', 'divided', 'flushed', 'expiring', 'copied'];
+/** The time between two loads, in which the next generator starts and warms up. */
+const GAP_SECONDS = 1;
+const START_SECONDS = 10;
 
 type Command = readonly [string, ...(string | number)[]];
 type Turns = Record<(typeof MIXES)[number], LoadResult[]>;
@@ -98,24 +102,17 @@ class Bench {
       { get: [], set: [] },
       { get: [], set: [] },
     ];
-    await this.prepareWork();
     await this.load('fill', WAIT_MS_MAX / 1000);
+    await this.rehearse();
+    await this.prepareWork(this.keys);
     await this.drain();
-    await this.load('50/50');
+    // The keys expire when the other work starts, and writing them is not part of either measurement.
+    const turnsMs = 1000 * ROUNDS * MIXES.length * (this.seconds + GAP_SECONDS);
+    const turnsAtMs = Date.now() + this.keys / 5;
+    await this.fill('expiring', (n) => ['SET', n, n, 'PXAT', turnsAtMs + turnsMs + 1000 * START_SECONDS]);
+    await this.load('50/50', Math.max(1, (turnsAtMs - Date.now()) / 1000));
     await this.turns(quiet);
-    const expireAtMs = Date.now() + this.keys / 20;
-    await this.fill('expiring', (n) => ['SET', n, n, 'PXAT', expireAtMs]);
-    await sleep(expireAtMs - Date.now() - 2000);
-    const warmUp = this.load('50/50', 8);
-    await sleep(1000);
-    const { dataDir } = this.cluster;
-    const backup = this.cluster.talus(
-      'backup',
-      join(dataDir, 'backup'),
-      '--tables=default',
-      `--cluster-token-file=${join(dataDir, 'cluster-token')}`,
-    );
-    await Promise.all([warmUp, this.startWork()]);
+    const { backup } = await this.underLoad(START_SECONDS, () => this.startWork('backup'));
     this.report.line(`jobs before the loads: ${await this.pendingKinds()}`);
     await this.turns(pending);
     this.report.line(`jobs after the loads: ${await this.pendingKinds()}`);
@@ -140,8 +137,33 @@ class Bench {
     }
   }
 
-  private async prepareWork(): Promise<void> {
-    for (const table of ['indexed', 'divided', 'flushed', 'expiring', 'copied'])
+  /** Runs each job once. The first run makes V8 discard and recompile much of the code that serves clients. */
+  private async rehearse(): Promise<void> {
+    await this.prepareWork(this.keys / 10);
+    await this.fill('expiring', (n) => ['SET', n, n, 'PX', 5000], this.keys / 10);
+    const { backup } = await this.underLoad(START_SECONDS, () => this.startWork('rehearsal'));
+    await backup;
+    await this.setCheck(false);
+    await this.drain();
+    for (const table of TABLES) await this.cluster.talusOutput('table', 'drop', table, '--yes');
+  }
+
+  /** Without clients, the jobs would run at full speed. */
+  private async underLoad<Result>(secondsMin: number, work: () => Promise<Result>): Promise<Result> {
+    let isWorking = true;
+    const working = sleep(1000 * GAP_SECONDS)
+      .then(work)
+      .finally(() => {
+        isWorking = false;
+      });
+    const keepLoading = async (): Promise<void> => {
+      while (isWorking) await this.load('50/50', secondsMin);
+    };
+    return (await Promise.all([working, keepLoading()]))[0];
+  }
+
+  private async prepareWork(keys: number): Promise<void> {
+    for (const table of TABLES)
       await this.cluster.talusOutput(
         'table',
         'create',
@@ -151,20 +173,26 @@ class Bench {
         '--replicas',
         table === 'copied' ? '1' : '3',
       );
-    await this.fill('indexed', (n) => ['HSET', n, 'title', `word${n % 1000} ${text(8)}`], this.keys / 3);
-    await this.fill('divided', (n) => ['SET', n, n]);
-    await this.fill('flushed', (n) => ['SET', n, text(1000)], this.keys / 3);
-    await this.fill('copied', (n) => ['SET', n, text(1000)], this.keys / 2);
-    await this.fill('default', (n) => ['HSET', 'large', n, text(1000)], this.keys / 10);
+    await this.fill('indexed', (n) => ['HSET', n, 'title', `word${n % 1000} ${text(8)}`], keys / 3);
+    await this.fill('divided', (n) => ['SET', n, n], keys);
+    await this.fill('flushed', (n) => ['SET', n, text(1000)], keys / 3);
+    await this.fill('copied', (n) => ['SET', n, text(1000)], keys / 2);
+    await this.fill('default', (n) => ['HSET', 'large', n, text(1000)], keys / 10);
   }
 
-  private async startWork(): Promise<void> {
+  private async startWork(
+    backupName: string,
+  ): Promise<{ readonly backup: ReturnType<TalusCluster['talus']> }> {
+    const { dataDir } = this.cluster;
+    const token = `--cluster-token-file=${join(dataDir, 'cluster-token')}`;
+    const backup = this.cluster.talus('backup', join(dataDir, backupName), '--tables=default', token);
     await this.setCheck(true);
     await this.fill('indexed', () => ['FT.CREATE', 'titles', 'SCHEMA', 'title', 'TEXT'], 1);
     await this.fill('flushed', () => ['FLUSHDB'], 1);
     await this.fill('default', () => ['DEL', 'large'], 1);
     await this.cluster.talusOutput('table', 'replicas', 'copied', '3');
     await this.cluster.talusOutput('slot', 'split', 'divided', '0');
+    return { backup };
   }
 
   private async turns(turns: Turns): Promise<void> {
