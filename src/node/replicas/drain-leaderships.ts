@@ -4,7 +4,6 @@ import type { MemberId } from '../../raft/message.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
-import type { NodeHeartbeat } from '../peers/node-heartbeat.js';
 import { startLeadershipTransfer } from '../topology/members.js';
 import type { Replicas } from './replicas.js';
 
@@ -12,7 +11,11 @@ export interface DrainLeadershipsDeps {
   readonly env: Env;
   readonly replicas: Pick<Replicas, 'all'>;
   /** Reports which peers are reachable and not shutting down. */
-  readonly nodeHeartbeat: Pick<NodeHeartbeat, 'isAnyPeerAvailable' | 'isAvailable' | 'connectedMs'>;
+  readonly nodeHeartbeat: {
+    readonly isAnyPeerAvailable: boolean;
+    isAvailable(peer: NodeId): boolean;
+    connectedMs(peer: NodeId): number;
+  };
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
 }
 
@@ -51,6 +54,6 @@ export async function drainLeaderships(deps: DrainLeadershipsDeps, timeoutMs: nu
 /** In a rolling restart, this leaves out the previous node. Writes would wait until it had caught up. */
 function findWarmest({ nodeHeartbeat }: DrainLeadershipsDeps, peers: readonly NodeId[]): NodeId[] {
   const ageMs = (peer: NodeId): number => Math.min(WARM_UP_MS, nodeHeartbeat.connectedMs(peer));
-  const oldestMs = Math.max(...peers.map(ageMs));
+  const oldestMs = peers.reduce((max, peer) => Math.max(max, ageMs(peer)), 0);
   return peers.filter((peer) => ageMs(peer) >= oldestMs - SAME_AGE_MS);
 }

@@ -305,7 +305,7 @@ export class SlotState {
     return cached;
   }
 
-  /** Of those that observe a change, only `usage` can tell two strings without an expiry apart. */
+  /** Replaces a string in place. That hides the old value from the observers of the change, but only `usage` needs it. */
   private tryOverwrite(cached: CachedRecord, text: string): boolean {
     const { buffer } = this;
     if (typeof cached.record !== 'string' || this.usage !== undefined || !buffer.isMutable(cached.epoch))
