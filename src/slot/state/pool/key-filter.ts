@@ -47,9 +47,11 @@ export class KeyFilter {
   private contains(hashes: Int32Array): boolean {
     for (const stage of this.stages) {
       const block = blockOf(stage, hashes[0]!);
-      // Half a block nearly always decides. Without an unpredictable branch, the CPU fetches the blocks of all stages at once.
-      if (hasBits(stage, block, hashes[1]!, 0) && hasBits(stage, block, hashes[1]!, BLOCK_WORDS / 2))
-        return true;
+      // Without an unpredictable branch, the CPU fetches the blocks of all stages at once.
+      let missingBits = 0;
+      for (let word = 0; word < BLOCK_WORDS; word++)
+        missingBits |= ~stage[block + word]! & bitOf(hashes[1]!, word);
+      if (missingBits === 0) return true;
     }
     return false;
   }
@@ -72,19 +74,8 @@ export class KeyFilter {
   }
 }
 
-/** Tests the four words of a block that start at `word`. */
-function hasBits(stage: Int32Array, block: number, hash: number, word: number): boolean {
-  const at = block + word;
-  const missingBits =
-    (~stage[at]! & bitOf(hash, word)) |
-    (~stage[at + 1]! & bitOf(hash, word + 1)) |
-    (~stage[at + 2]! & bitOf(hash, word + 2)) |
-    (~stage[at + 3]! & bitOf(hash, word + 3));
-  return missingBits === 0;
-}
-
 function blockOf(stage: Int32Array, hash: number): number {
-  return (((hash >>> 1) * 2 ** -31 * (stage.length / BLOCK_WORDS)) | 0) * BLOCK_WORDS;
+  return ((hash >>> 1) % (stage.length / BLOCK_WORDS)) * BLOCK_WORDS;
 }
 
 function bitOf(hash: number, word: number): number {
