@@ -13,13 +13,14 @@ const ACCOUNTS = 12;
 const INITIAL_BALANCE = 100;
 const CLIENTS = 6;
 const BUSY_MS = 8000;
+const REPLY_MS_MAX = 120_000;
 
 let cluster: TalusCluster;
 let client: RespClient;
 
 before(async () => {
   cluster = await TalusCluster.start({ args: ['--slots', '8'] });
-  client = await cluster.connect(1, 20_000);
+  client = await cluster.connect(1, REPLY_MS_MAX);
 });
 
 after(async () => {

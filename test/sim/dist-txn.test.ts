@@ -2,12 +2,14 @@
  * Tests the cost and behavior of cross-slot commands, transactions and scripts. Costs are measured in steps,
  * which do not depend on the machine.
  */
+
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { mock, test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { type Execute, entriesLogged, withSimCluster } from './cluster-with-client.js';
+import { FAULT_FREE_SCENARIO } from './crash-script.js';
 import type { SimCluster } from './sim-cluster.js';
 import { encodeCommand } from './workload.js';
 
@@ -222,3 +224,15 @@ test('commands pipelined after a cross-slot script always run after it', () =>
       );
     }
   }));
+
+test('a script that reads for longer than the request timeout before its first write still commits', () => {
+  const router = { requestTimeoutMs: 100, noLeaderTimeoutMs: 100 };
+  return withSimCluster(
+    { slots: SLOTS, node: { ...FAULT_FREE_SCENARIO.node, router } },
+    async (_sim, execute) => {
+      await execute(numbered(300, (at) => ['SET', `key${at}`, `key${at + 1}`]));
+      const script = `local key = 'key0' for at = 1, 300 do key = redis.call('GET', key) end return redis.call('INCR', key)`;
+      assert.deepEqual(await execute([['EVAL', script, '0']]), [{ kind: 'integer', value: 1 }]);
+    },
+  );
+});

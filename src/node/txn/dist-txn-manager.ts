@@ -15,7 +15,7 @@ import type { TableInfo } from '../../cluster/topology.js';
 import { isRead, lookupCommand } from '../../commands/core/command-table.js';
 import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import { integer, type Reply } from '../../resp/reply.js';
-import type { Env, Timer } from '../../runtime/env.js';
+import { type Env, every, type Timer } from '../../runtime/env.js';
 import { type CommitCommand, coversWholeSlot } from '../../slot/model/internal-commands.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { PrecomputedReplies, WriteId } from '../../slot/model/receipts.js';
@@ -69,7 +69,8 @@ interface PendingDistTxn extends QueuedDistTxn {
   distTxn: DistTxn;
   /** The topology that was used to assign the keys in `locks` to groups. */
   readonly topology: TopologyView;
-  readonly deadlineMs: number;
+  /** Limits the wait for a turn. A transaction that has started may run for longer. */
+  deadlineMs: number;
   readonly writeId: WriteId | undefined;
   complete(outcome: Outcome<Reply>): void;
 }
@@ -131,13 +132,12 @@ export class DistTxnManager implements DistTxnDriver {
   }
 
   start(): void {
-    this.timer = this.deps.env.after(SWEEP_INTERVAL_MS, () => {
+    this.timer = every(this.deps.env, SWEEP_INTERVAL_MS, () => {
       this.orphans.sweep();
       for (const [groupId, coordinator] of this.coordinators) {
         if (!isStillLeader(coordinator)) this.coordinators.delete(groupId);
         this.rejectExpired(coordinator);
       }
-      this.start();
     });
   }
 
@@ -212,6 +212,7 @@ export class DistTxnManager implements DistTxnDriver {
     pending: PendingDistTxn,
     fastPathNames: readonly string[],
   ): Promise<void> {
+    const startMs = this.deps.env.monotonicMs();
     for (let attempt = 0; attempt < OPTIMISTIC_ATTEMPTS_MAX; attempt++) {
       const coordinatorDeps = this.createCoordinatorDeps(coordinator, [pending]);
       // If the coordinator slot's clock is ahead of the cluster's time, keys in other slots would appear
@@ -237,6 +238,7 @@ export class DistTxnManager implements DistTxnDriver {
       publishNotices(outcome.txns, coordinatorDeps.publish);
       return pending.complete({ kind: 'done', replies: outcome.replies });
     }
+    pending.deadlineMs += this.deps.env.monotonicMs() - startMs;
     this.enqueue(coordinator, pending);
   }
 
