@@ -61,9 +61,13 @@ function selectFiles(args: readonly string[]): string[] {
   return names.filter((name) => prefixes.length === 0 || prefixes.some((prefix) => name.startsWith(prefix)));
 }
 
+/** The first lane prefers self-contained jobs, so that fewer real clusters compete for the cores at a time. */
 async function runAll(queue: Job[], concurrency: number): Promise<void> {
-  const work = async (): Promise<void> => {
-    while (queue.length > 0 && !interrupt.signal.aborted) await runJob(queue.shift()!);
+  const work = async (_: unknown, lane: number): Promise<void> => {
+    while (queue.length > 0 && !interrupt.signal.aborted) {
+      const preferred = lane === 0 ? queue.findIndex((job) => job.isSelfContained) : 0;
+      await runJob(queue.splice(Math.max(0, preferred), 1)[0]!);
+    }
   };
   await Promise.all(Array.from({ length: concurrency }, work));
 }

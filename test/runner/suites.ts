@@ -45,6 +45,8 @@ export interface Job {
   readonly paths: readonly string[];
   /** Set if the job injects faults into a real cluster, and must not compete with CPU-bound tests. */
   readonly isTimingSensitive: boolean;
+  /** Set if the job starts no other process. */
+  readonly isSelfContained: boolean;
 }
 
 /** Shard `index` of `count`, starting at 1. */
@@ -72,6 +74,7 @@ export function planJobs(names: readonly string[], { index, count }: Shard): Job
     .map((files) => ({
       name: files.length === 1 ? files[0]! : `${files[0]}+${files.length - 1}`,
       paths: files.map(compiledPath),
+      isSelfContained: batched.includes(files[0]!),
       isTimingSensitive: TIMING_SENSITIVE.includes(files[0]!),
     }));
 }
