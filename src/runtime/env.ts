@@ -35,6 +35,8 @@ export interface Env {
   wallMs(): number;
   /** Runs the callback once, no earlier than `delayMs` from now. */
   after(delayMs: number, run: () => void): Timer;
+  /** Returns the delay until the next multiple of the interval, so that periodic timers wake the process together. */
+  alignedDelayMs?(intervalMs: number): number;
   /**
    * Runs the callback after the work that is already queued in this event loop iteration. Use it to batch
    * requests that arrived together.
@@ -97,14 +99,17 @@ export function pause(env: Pick<Env, 'after'>, delayMs: number): Promise<void> {
   });
 }
 
-/**
- * Calls `run` at the given interval until the timer is canceled. The first call happens after one interval.
- */
-export function every(env: Pick<Env, 'after'>, intervalMs: number, run: () => void): Timer {
+/** Calls `run` at about the given interval until the timer is canceled. The first call may come sooner. */
+export function every(
+  env: Pick<Env, 'after' | 'alignedDelayMs'>,
+  intervalMs: number,
+  run: () => void,
+): Timer {
+  const schedule = (): Timer => env.after(env.alignedDelayMs?.(intervalMs) ?? intervalMs, tick);
   const tick = (): void => {
-    timer = env.after(intervalMs, tick);
+    timer = schedule();
     run();
   };
-  let timer = env.after(intervalMs, tick);
+  let timer = schedule();
   return { cancel: () => timer.cancel() };
 }

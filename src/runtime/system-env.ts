@@ -58,6 +58,7 @@ export function systemEnv(log: Log): Env {
       const timer = setTimeout(run, delayMs);
       return { cancel: () => clearTimeout(timer) };
     },
+    alignedDelayMs,
     defer: (run) => void setImmediate(run),
     loopIterationMs,
     ...(process.platform === 'linux' && { diskReads: () => process.resourceUsage().fsRead }),
@@ -65,6 +66,12 @@ export function systemEnv(log: Log): Env {
     log,
   };
   return withJobs(env, () => performance.eventLoopUtilization().active);
+}
+
+/** A timer may fire slightly before its multiple, so a multiple that is very close is skipped. */
+function alignedDelayMs(intervalMs: number): number {
+  const nowMs = awakeMs();
+  return Math.round(Math.ceil(nowMs / intervalMs + 0.1) * intervalMs - nowMs);
 }
 
 /**

@@ -14,7 +14,7 @@
  *   `+switch-master`, and reacts by dropping its commands in flight, which a node that is shutting down would
  *   still execute.
  */
-import type { Env, Timer } from '../../../runtime/env.js';
+import { type Env, every, type Timer } from '../../../runtime/env.js';
 import type { Subscriptions } from '../../pubsub/subscriptions.js';
 import { SWITCH_MASTER_TOPIC, type Topic, toTopic } from '../../pubsub/topic.js';
 import type { TopologyView } from '../../topology/topology-view.js';
@@ -71,10 +71,9 @@ export class FailoverAnnouncer {
   }
 
   start(): void {
-    this.timer = this.env.after(CHECK_INTERVAL_MS, () => {
-      this.start();
+    this.timer = every(this.env, CHECK_INTERVAL_MS, () => {
       this.sampleMasters();
-      void this.announceFailovers();
+      if (this.watched.size > 0) void this.announceFailovers();
     });
   }
 

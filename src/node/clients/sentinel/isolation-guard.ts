@@ -8,7 +8,7 @@
  */
 import type { TableInfo } from '../../../cluster/topology.js';
 import type { Connection } from '../../../resp/connection.js';
-import type { Env, Timer } from '../../../runtime/env.js';
+import { type Env, every, type Timer } from '../../../runtime/env.js';
 import type { ClientInfo } from '../../stats/client-info.js';
 import type { TopologyView } from '../../topology/topology-view.js';
 import type { MasterLocator } from './master-locator.js';
@@ -44,8 +44,7 @@ export class IsolationGuard {
 
   start(): void {
     if (this.settings.isolationTimeoutMs === 0) return;
-    this.timer = this.env.after(CHECK_INTERVAL_MS, () => {
-      this.start();
+    this.timer = every(this.env, CHECK_INTERVAL_MS, () => {
       this.nowMs += CHECK_INTERVAL_MS;
       this.checkTables();
       this.closeOverdue();
