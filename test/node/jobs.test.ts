@@ -35,8 +35,8 @@ class Loop {
   async assertShares(...expected: number[]) {
     await this.clock.pass(2000);
     const before = this.env.jobs.list();
-    await this.clock.pass(1000);
-    const shares = this.env.jobs.list().map(({ done }, at) => (done - before[at]!.done) / 1000);
+    await this.clock.pass(5000);
+    const shares = this.env.jobs.list().map(({ done }, at) => (done - before[at]!.done) / 5000);
     assert.equal(shares.length, expected.length);
     assert.ok(
       shares.every((share, at) => Math.abs(share - expected[at]!) <= 0.1 * expected[at]!),
@@ -52,35 +52,35 @@ test('a job gets the time that clients leave, and is never starved', async () =>
   loop.load = 0.2;
   await loop.assertShares(0.3);
   loop.load = 1;
-  await loop.assertShares(0.05);
+  await loop.assertShares(0.02);
   loop.load = 0;
   await loop.clock.pass(1500);
-  assert.equal(loop.env.jobs.share, 0.05, 'a stall of the clients does not release the job');
+  assert.equal(loop.env.jobs.share, 0.02, 'a stall of the clients does not release the job');
   await loop.assertShares(1);
 });
 
 test('kinds divide the share by weight, however many jobs they have', async () => {
   const loop = new Loop(1);
   for (const kind of ['verify', 'backup', 'backup'] as const) void loop.start({ kind });
-  await loop.assertShares(0.01, 0.02, 0.02);
+  await loop.assertShares(0.004, 0.008, 0.008);
 });
 
-test('urgent jobs get 15% of the time together, however many kinds there are', async () => {
+test('urgent jobs get 5% of the time together, however many kinds there are', async () => {
   const loop = new Loop(1);
   void loop.start({ kind: 'split', urgentAfterMs: 1000 });
-  await loop.assertShares(0.15);
+  await loop.assertShares(0.05);
   for (const kind of ['backup', 'indexing', 'expiry'] as const)
     void loop.start({ kind, urgentAfterMs: 1000 });
-  await loop.assertShares(0.0375, 0.0375, 0.0375, 0.0375);
+  await loop.assertShares(0.0125, 0.0125, 0.0125, 0.0125);
 });
 
 test('debt raises the share, and then slows writes down', async () => {
   const loop = new Loop(1);
   let debt = 0.5;
   void loop.start({ kind: 'page-gc', debt: () => debt });
-  await loop.assertShares(0.05);
+  await loop.assertShares(0.02);
   debt = 0.75;
-  await loop.assertShares(0.3);
+  await loop.assertShares(0.27);
   assert.equal(loop.env.jobs.writePressure, 0);
   debt = 1.5;
   await loop.assertShares(1);
@@ -108,14 +108,14 @@ test('a job that waits, or whose step hangs, does not hold up the others', async
   void loop.env.jobs.run({ kind: 'snapshot' }, (job) => job.wait(never));
   void loop.env.jobs.run({ kind: 'verify' }, () => never);
   void loop.start({ kind: 'verify' });
-  await loop.assertShares(0, 0, 0.05);
+  await loop.assertShares(0, 0, 0.02);
 });
 
 test('a job ends when it is no longer needed or fails', async () => {
   const loop = new Loop(1);
   let isLeader = true;
   const result = loop.start({ kind: 'indexing', isNeeded: () => isLeader });
-  await loop.assertShares(0.05);
+  await loop.assertShares(0.02);
   isLeader = false;
   assert.equal(await loop.clock.settle(result), undefined);
   const failed = loop.env.jobs.run({ kind: 'scrub' }, () => Promise.reject(new Error('unreadable')));
@@ -140,4 +140,15 @@ test('a recurring job runs once more if it is woken while it runs, and leaves no
   job.wake();
   await clock.pass(50);
   assert.deepEqual([runs, clock.isIdle], [2, true]);
+});
+
+test('a compaction whose steps take a second stays within its share', async () => {
+  const loop = new Loop(1);
+  await loop.clock.pass(1000);
+  void loop.env.jobs.run({ kind: 'compaction' }, async (job) => {
+    for (; ; await job.yield()) await pause(loop.env, 1000);
+  });
+  await loop.clock.pass(200_000);
+  const { steps } = loop.env.jobs.queues.get('compaction')!.stats;
+  assert.ok(steps >= 4 && steps <= 5, `${steps} steps`);
 });

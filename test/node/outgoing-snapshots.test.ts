@@ -1,7 +1,9 @@
 /** Tests how a leader sends snapshots to lagging members. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Snapshots } from '../../src/node/replicas/snapshots.js';
+import { shareOfDebt } from '../../src/runtime/jobs/job.js';
 import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
 import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import { LogRetention } from '../../src/slot/log-compaction.js';
@@ -41,10 +43,7 @@ interface StartedTransfer {
   readonly transferId: string;
 }
 
-function createLeader(
-  slots: readonly Slot<string>[],
-  isSplitPending = false,
-): { clock: VirtualClock; snapshots: Snapshots<string>; started: readonly StartedTransfer[] } {
+function createLeader(slots: readonly Slot<string>[], isSplitPending = false) {
   const clock = new VirtualClock();
   const { env } = clock.env(1);
   const engine = new RangeMappedEngine(new MemoryEngine());
@@ -67,7 +66,7 @@ function createLeader(
     onInstalled: () => {},
     fatal: fail,
   });
-  return { clock, snapshots, started };
+  return { clock, env, snapshots, started };
 }
 
 test('a transfer rejected as busy is retried as soon as another transfer to that node completes', async () => {
@@ -101,4 +100,16 @@ test('during a split the log is retained for lagging members, up to a limit, bec
     );
   };
   assert.deepEqual([retainedEntries(false), retainedEntries(true)], [1, 501]);
+});
+
+test('a snapshot takes time from clients only if its group lacks a voter', async () => {
+  const slot = stubSlot(1);
+  const { clock, env, snapshots } = createLeader([slot]);
+  const share = () => shareOfDebt(env.jobs.list().find(({ kind }) => kind === 'snapshot')!.debt).toFixed(2);
+  snapshots.onSnapshotNeeded(slot, MEMBER);
+  await clock.pass(1);
+  assert.equal(share(), '0.00');
+  Object.assign(slot.status, { configuration: { ...CONFIGURATION, voters: [1, MEMBER], learners: [] } });
+  assert.equal(share(), '0.30');
+  await snapshots.close();
 });

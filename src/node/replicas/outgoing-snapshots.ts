@@ -18,7 +18,7 @@ import { membersOf } from '../../raft/membership.js';
 import type { MemberId } from '../../raft/message.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Timer } from '../../runtime/env.js';
-import type { Job } from '../../runtime/jobs/job.js';
+import { debtForShare, type Job } from '../../runtime/jobs/job.js';
 import type { RetentionNeed } from '../../slot/log-compaction.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { Slot } from '../../slot/slot.js';
@@ -29,6 +29,8 @@ import { invariant } from '../../util/assert.js';
 import type { SnapshotStats, SnapshotsDeps } from './snapshot-deps.js';
 
 const URGENT_AFTER_MS = 120_000;
+/** A group that lacks a voter is one failure closer to an outage, so its repair takes time from clients. */
+const REPAIR_DEBT = debtForShare(0.3);
 
 interface SnapshotRequest<R> {
   readonly slot: Slot<R>;
@@ -150,7 +152,7 @@ export class OutgoingSnapshots<R> {
     const sender: SnapshotSender = new SnapshotSender({
       env,
       settings,
-      job: this.openJob(slot, () => sender),
+      job: this.openJob({ slot, member }, () => sender),
       transferId,
       groupId,
       from: memberId,
@@ -175,9 +177,12 @@ export class OutgoingSnapshots<R> {
   }
 
   /** A transfer is in vain if the log outgrows what is retained for it, so it runs at full speed from half of that. */
-  private openJob({ descriptor, logRetention }: Slot<R>, sender: () => SnapshotSender): Job {
+  private openJob({ slot, member }: SnapshotRequest<R>, sender: () => SnapshotSender): Job {
     const { env, settings } = this.deps;
+    const { descriptor, logRetention } = slot;
     const { appendedBytes } = logRetention;
+    const isMissing = (voter: MemberId): boolean =>
+      voter === member || (voter !== descriptor.memberId && !this.deps.isReachable(nodeIdOf(voter)));
     return env.jobs.open({
       kind: 'snapshot',
       subject: `group ${descriptor.groupId}`,
@@ -187,7 +192,8 @@ export class OutgoingSnapshots<R> {
         const { bytes, view } = sender();
         const logDebt =
           (2 * (logRetention.appendedBytes - appendedBytes)) / (settings.logBytesMax + bytes + 1);
-        return Math.max(Math.min(1, logDebt), view?.rows.debt() ?? 0);
+        const repairDebt = slot.status.configuration.voters.some(isMissing) ? REPAIR_DEBT : 0;
+        return Math.max(Math.min(1, logDebt), repairDebt, view?.rows.debt() ?? 0);
       },
     });
   }

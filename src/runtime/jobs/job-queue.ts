@@ -1,6 +1,6 @@
 /** Runs the jobs of one kind in turn, one step at a time, and limits their share of the time with a token bucket. */
 import { invariant } from '../../util/assert.js';
-import type { Job, StepQueue } from './job.js';
+import type { Job, JobKind, StepQueue } from './job.js';
 
 /** The members of `Env` that the scheduler uses. */
 export interface JobClock {
@@ -17,9 +17,16 @@ export const RECHECK_MS = 100;
 /** Unused time is saved up to this limit, because timers have a resolution of one millisecond. */
 const CREDIT_MS_MAX = 1;
 /** A step that stalled, for example in an election, is not charged more than this. */
-const CHARGE_MS_MAX = 250;
-/** However small its share, a queue does not pause for longer. A peer that waits for an urgent job would time out. */
-const PAUSE_MS_MAX = { urgent: 2000, other: 20_000 };
+const CHARGE_MS_MAX = 1000;
+/** However small its share, a queue does not pause for longer. A peer that waits for the job would time out. */
+const PAUSE_MS_MAX: Partial<Record<JobKind, number>> = {
+  snapshot: 2000,
+  backup: 2000,
+  digest: 2000,
+  measurement: 2000,
+  compaction: 120_000,
+};
+const OTHER_PAUSE_MS_MAX = 20_000;
 
 export class JobQueue implements StepQueue {
   readonly jobs = new Set<Job>();
@@ -112,7 +119,7 @@ export class JobQueue implements StepQueue {
     const elapsedMs = nowMs - this.creditedAtMs;
     this.creditedAtMs = nowMs;
     this.creditMs = share >= 1 ? 0 : Math.min(CREDIT_MS_MAX, this.creditMs + share * elapsedMs);
-    const pauseMsMax = PAUSE_MS_MAX[job.spec.urgentAfterMs === undefined ? 'other' : 'urgent'];
+    const pauseMsMax = PAUSE_MS_MAX[job.spec.kind] ?? OTHER_PAUSE_MS_MAX;
     this.creditMs = Math.max(this.creditMs, -share * pauseMsMax);
     this.owedBytes =
       bytesPerMs && Math.max(-bytesPerMs * CREDIT_MS_MAX, this.owedBytes - bytesPerMs * elapsedMs);

@@ -9,10 +9,13 @@ import { type JobClock, JobQueue, RECHECK_MS } from './job-queue.js';
 
 /** Jobs fill the event loop up to this utilization. Beyond it, requests would queue behind each other. */
 const UTILIZATION_TARGET = 0.5;
-/** The fraction of the time that jobs get however busy the node is. */
-const SHARE_MIN = 0.05;
+/**
+ * The fraction of the time that jobs get however busy the node is. Clients lose several times as much, because a
+ * request passes through several nodes, and followers repeat what a job logs.
+ */
+const SHARE_MIN = 0.02;
 /** The further fraction that all urgent jobs get together. */
-const URGENT_SHARE = 0.1;
+const URGENT_SHARE = 0.03;
 /** A node with fewer calls of `onClientWork`, as from a monitoring agent, counts as idle. */
 const IDLE_REQUESTS_PER_MS = 0.1;
 /**

@@ -56,6 +56,11 @@ export class RowChunker {
     this.bytes = data.length - at;
   }
 
+  /** The buffered bytes as a fraction of a chunk. */
+  get fill(): number {
+    return this.bytes / this.chunkBytes;
+  }
+
   /**
    * Whether a full chunk is buffered. Callers check this before `takeChunks`, to avoid copying the buffered
    * data after every row.

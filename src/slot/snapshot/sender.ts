@@ -74,7 +74,9 @@ export interface SnapshotSenderDeps {
 }
 
 /** Number of rows to read from the engine at a time. The engine returns fewer if the rows are large. */
-const ROWS_PER_READ = { paced: 256, unpaced: 1024 };
+const ROWS_PER_READ = { paced: 128, unpaced: 1024 };
+/** Each chunk is one step of the job, so a paced job sends partial chunks. */
+const PACED_CHUNK_FILL = 0.25;
 /** Delay before retrying a send on a full stream. */
 const STREAM_FULL_RETRY_MS = 10;
 
@@ -277,6 +279,7 @@ export async function* snapshotChunks(
     } finally {
       await settled;
     }
+    if (reading === undefined && chunker.fill >= PACED_CHUNK_FILL) yield* chunker.takeChunks(true);
     page = await (reading ?? nextPage());
   }
   yield* chunker.takeChunks(true);
