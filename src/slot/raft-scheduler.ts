@@ -80,6 +80,11 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   private closed = false;
   /** True inside `coalesce`, which runs a pass itself, so a slot that wakes does not need to schedule one. */
   private isCoalescing = false;
+  /**
+   * True in a pass that starts the next batch before the last one is applied, so that the disk and the CPU work at the same
+   * time. A group with followers does that anyway, because its batch ends before it is committed.
+   */
+  private isProposingFirst = false;
 
   constructor(
     private readonly env: Env,
@@ -142,7 +147,7 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   mayApply(slot: Slot<R>): boolean {
     const nowMs = this.env.loopIterationMs();
     this.applyStartedAtMs ??= nowMs;
-    if (nowMs - this.applyStartedAtMs < LOOP_BUDGET_MS) return true;
+    if (!this.isProposingFirst && nowMs - this.applyStartedAtMs < LOOP_BUDGET_MS) return true;
     this.runFirst.push(slot);
     this.schedulePass();
     return false;
@@ -257,8 +262,8 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     if (this.closed || this.woken.size === 0) return;
     const slots = this.woken;
     this.woken = new Set();
-    const shouldPropose = isEndOfIteration && this.mayPropose;
-    if (isEndOfIteration) this.batchEnded = false;
+    const shouldPropose = (isEndOfIteration || this.isProposingFirst) && this.mayPropose;
+    if (shouldPropose) this.batchEnded = false;
     const batch = new SaveBatch();
     for (const slot of slots) {
       if (shouldPropose) slot.proposeWaiting();
@@ -358,10 +363,18 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     this.batchesInFlight--;
     if (this.closed) return;
     this.batchEnded = true;
+    this.isProposingFirst = this.hasSoleReplicaWaiting();
     this.coalesce(() => {
       for (const callback of callbacks) callback();
       // Send the messages that waited for this batch before any new ones.
       this.flushMessages();
+      if (this.isProposingFirst) this.scheduleProposals();
     });
+    this.isProposingFirst = false;
+  }
+
+  private hasSoleReplicaWaiting(): boolean {
+    for (const slot of this.waitingToPropose) if (slot.isSoleReplica) return true;
+    return false;
   }
 }

@@ -24,7 +24,7 @@
  */
 
 import type { ConfigurationResult } from '../raft/leader.js';
-import { membersOf } from '../raft/membership.js';
+import { hasOneMember, membersOf } from '../raft/membership.js';
 import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
 import type { ConfigurationChange, EntryLoad, RaftSettings, RaftStatus, Ready } from '../raft/ready.js';
@@ -297,6 +297,10 @@ export class Slot<R>
 
   get wantsToPropose(): boolean {
     return this.serving.proposals.hasWork;
+  }
+
+  get isSoleReplica(): boolean {
+    return hasOneMember(this.status.configuration);
   }
 
   /**

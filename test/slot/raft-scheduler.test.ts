@@ -221,3 +221,23 @@ test('slots that apply slowly run round-robin, one per loop iteration', () => {
   }
   assert.deepEqual(iterations, [['a'], ['b'], ['c'], ['a'], ['b'], ['c']]);
 });
+
+test('a sole replica starts its next batch before it applies the last one', async () => {
+  const harness = new SchedulerHarness();
+  const slot = harness.slot('a', 'record', undefined, 'record');
+  await harness.runIteration();
+  await harness.runIteration(slot);
+  const handleRecords = slot.handleReady;
+  const handleReady = (batch: SaveBatch) => {
+    handleRecords(batch);
+    if (harness.scheduler.mayApply(slot)) harness.events.push('a applies');
+  };
+  Object.assign(slot, { isSoleReplica: true, handleReady });
+  harness.binlog.flush();
+  assert.deepEqual(await harness.runIteration(), [
+    'a 0 let go',
+    'a proposes',
+    'append hardState',
+    'a applies',
+  ]);
+});

@@ -7,7 +7,7 @@
  */
 import { basename } from 'node:path';
 import type { Worker } from 'node:worker_threads';
-import { yieldToEventLoop } from '../../runtime/env.js';
+import { type Env, yieldToEventLoop } from '../../runtime/env.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import {
   EMPTY_ENGINE_STATS,
@@ -32,10 +32,14 @@ import { Channel } from './channel.js';
 import { encodeRange, type HostCalls, type ThreadCalls } from './protocol.js';
 import { SharedDatabase } from './shared-database.js';
 
-/** The event loop runs after this many buffers of rows have been sent, which takes about a millisecond. */
-const SLABS_PER_SLICE = 2;
+/**
+ * Rows are sent for this long at a time, or for as long as the rest of the event loop took. With a fixed slice, a bulk load
+ * would make data dirty as fast as it is sent.
+ */
+const SLICE_MS = { min: 1, max: 10 };
 
 export interface ThreadedEngineDeps extends Omit<ValueLogDeps, 'settings' | 'readInline'> {
+  readonly env: Pick<Env, 'defer' | 'log' | 'monotonicMs'>;
   /** The directory of the LevelDB database. */
   readonly path: string;
   fatal(error: Error): void;
@@ -107,14 +111,15 @@ class ThreadedEngine implements Engine {
 
   private async sendRows(batch: EngineBatch): Promise<void> {
     const { slab, channel } = this;
-    let [used, slabCount] = [0, 0];
+    let used = 0;
+    let sliceEndMs = this.deps.env.monotonicMs() + SLICE_MS.min;
     for (const write of batch) {
       const value = write.kind === 'put' ? write.value : undefined;
       const rowBytes = packedBytes(write.key, value);
       if (used > 0 && used + rowBytes > slab.length) {
         channel.notify('addRows', slab.subarray(0, used));
         used = 0;
-        if (++slabCount % SLABS_PER_SLICE === 0) await yieldToEventLoop(this.deps.env);
+        if (this.deps.env.monotonicMs() >= sliceEndMs) sliceEndMs = await this.nextSlice();
       }
       if (rowBytes <= slab.length) used = packRow(write.key, value, slab, used);
       else {
@@ -125,6 +130,15 @@ class ThreadedEngine implements Engine {
     }
     // Sending a part of a buffer would copy all of it.
     if (used > 0) channel.notify('addRows', new Uint8Array(slab.subarray(0, used)));
+  }
+
+  /** Lets the event loop run, and returns the time at which the next slice ends. */
+  private async nextSlice(): Promise<number> {
+    const { env } = this.deps;
+    const yieldedMs = env.monotonicMs();
+    await yieldToEventLoop(env);
+    const nowMs = env.monotonicMs();
+    return nowMs + Math.min(SLICE_MS.max, Math.max(SLICE_MS.min, nowMs - yieldedMs));
   }
 
   iterate(range: EngineRange): EngineIterator {
