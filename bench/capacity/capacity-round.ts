@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuMs } from '../../testkit/programs.js';
 import { readDiskUsage, readWrittenBytes } from '../probes/disk-usage.js';
 import { MemoryMonitor } from '../probes/memory-monitor.js';
-import { withPageCacheLimit } from '../probes/page-cache.js';
+import { fillPageCache, withPageCacheLimit } from '../probes/page-cache.js';
 import type { Report } from '../report.js';
 import { type Clients, RANDOM_CONNECTIONS, type Throughput } from './clients.js';
 import { uniformKeys, zipfianKeys } from './distributions.js';
@@ -71,6 +71,7 @@ export async function runRound(
       if (hasWritten) await settle(server, plan.settleSeconds);
       const { writeShare, distribution } = WORKLOADS[name];
       const random = { connections: RANDOM_CONNECTIONS, writeShare, chooseKey: distribution(plan.keys) };
+      if (plan.pageCacheBytes === undefined) await fillPageCache(server);
       const result = await withPageCacheLimit(server, plan.pageCacheBytes, () =>
         clients.runRandom(random, async (take) => {
           await sleep(plan.warmSeconds * 1000);

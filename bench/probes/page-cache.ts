@@ -43,3 +43,8 @@ function readDeviceBytes(pid: number): number {
   const counters = readFileSync(`/proc/${pid}/io`, 'utf8').matchAll(/^(?:read|write)_bytes: (\d+)$/gm);
   return [...counters].reduce((sum, [, bytes]) => sum + Number(bytes), 0);
 }
+
+/** Reads all files into the page cache, if `vmtouch` is installed. Some virtual machines reclaim idle pages. */
+export async function fillPageCache({ directory }: Owner): Promise<void> {
+  if (findProgram('vmtouch') !== undefined) await run('vmtouch', ['-t', '-q', directory]);
+}
