@@ -10,6 +10,7 @@ import { CorruptionError } from './corruption.js';
 
 const MATCH_BYTES_MIN = 4;
 const COPY_BYTES_MAX = 64;
+const LONGEST_COPY_TAG = 2 | ((COPY_BYTES_MAX - 1) << 2);
 const COPY_DISTANCE_MAX = 0xffff;
 /** A literal up to this length stores its length in the tag. */
 const SHORT_LITERAL_BYTES_MAX = 60;
@@ -125,14 +126,36 @@ export function decompressSnappy(
       at += length;
     } else {
       const from = filled - (kind === 1 ? (tag >> 5) * 256 + operand : operand);
+      // A long match is stored as a run of equal elements.
+      while (tag === LONGEST_COPY_TAG && isRepeated(input, at) && filled + length < prefixBytes) {
+        length += COPY_BYTES_MAX;
+        at += 3;
+      }
       assertValid(from >= 0 && from < filled && filled + length <= total);
-      // Copy byte by byte, because the source may overlap the destination.
-      for (let i = 0; i < length; i++) out[filled + i] = out[from + i]!;
+      repeatBytes(out, from, filled, length);
     }
     filled += length;
   }
   assertValid(filled === total || filled >= prefixBytes);
   return out.subarray(0, filled);
+}
+
+/** Returns true if the element of three bytes at `at` equals the one before it. */
+function isRepeated(input: Buffer, at: number): boolean {
+  return (
+    at + 3 <= input.length &&
+    input[at] === input[at - 3] &&
+    input[at + 1] === input[at - 2] &&
+    input[at + 2] === input[at - 1]
+  );
+}
+
+/** Copies earlier output. The source may overlap the destination, and then repeats. */
+function repeatBytes(out: Buffer, from: number, start: number, length: number): void {
+  if (length < BULK_COPY_BYTES_MIN) for (let i = 0; i < length; i++) out[start + i] = out[from + i]!;
+  else
+    for (let to = start, end = start + length; to < end; to += to - from)
+      out.copyWithin(to, from, Math.min(to, from + end - to));
 }
 
 function copyBytes(input: Buffer, from: number, length: number, out: Buffer, to: number): void {

@@ -121,6 +121,19 @@ test('a slow inline read stops the others only if the disk was read', async () =
   assert.equal(harness.stats.recordsLoadedInline - before, 11);
 });
 
+test('reads that miss their target stay inline on a slow CPU, but not on a fast disk', async () => {
+  for (const readsPerCall of [0, 1]) {
+    const harness = await PoolHarness.create(INLINE);
+    const cold = await harness.insertCold(100);
+    let diskReads = 0;
+    harness.member.slot.env.diskReads = () => readsPerCall * ++diskReads;
+    harness.inlineReadMs = INLINE.inlineReadMicros / 1000 + 0.2;
+    const before = harness.stats.recordsLoadedInline;
+    await harness.readInGroups(cold, 1);
+    assert.equal(harness.stats.recordsLoadedInline - before === 100, readsPerCall === 0);
+  }
+});
+
 test('a target of 0 disables inline reads', async () => {
   const harness = await PoolHarness.create({ inlineReadMicros: 0 });
   const cold = await harness.insertCold(20);

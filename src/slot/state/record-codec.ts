@@ -17,7 +17,7 @@ import { KINDS_BY_CODE } from '../../util/data-types.js';
 import { decodeList } from '../model/list-codec.js';
 import type { KeyRecord } from '../model/txn.js';
 import { isCollection, type LongString } from '../model/value-body.js';
-import { type CompactRecord, minDefined } from './pool/cached-record.js';
+import { type CompactRecord, minDefined, TEXT_BYTES_MAX } from './pool/cached-record.js';
 import {
   decodeAfterHead,
   decodeBody,
@@ -80,6 +80,12 @@ function encodeText(text: string | Buffer, expireAtMs: number | undefined): Buff
   if (typeof text === 'string') writeLatin1(text, out, headerBytes);
   else out.set(text, headerBytes);
   return out;
+}
+
+/** Returns the compact form of a small string without an expiry, or undefined for any other record. */
+export function decodePlainText(bytes: Buffer): string | undefined {
+  const isPlain = bytes[0] === VERSION && bytes[1] === STRING && bytes[2] === 0;
+  return isPlain && bytes.length - 3 <= TEXT_BYTES_MAX ? bytes.toString('latin1', 3) : undefined;
 }
 
 export function decodeRecord(bytes: Buffer): KeyRecord {

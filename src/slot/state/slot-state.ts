@@ -49,7 +49,13 @@ import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
 import type { InlinePageLoader } from './pool/restarts.js';
-import { decodeRecord, encodeRecord, isStringHead, withoutStringValue } from './record-codec.js';
+import {
+  decodePlainText,
+  decodeRecord,
+  encodeRecord,
+  isStringHead,
+  withoutStringValue,
+} from './record-codec.js';
 import { ScanIndex } from './scan/scan-index.js';
 import type { TxnWrites } from './txn-writes.js';
 import type { AccessHistory } from './usage/access-history.js';
@@ -364,16 +370,16 @@ export class SlotState {
     // record that has since been written and evicted.
     if (!isCurrent()) return;
     names.forEach((name, i) => {
-      this.cacheLoaded(name, values[i], isBlind, headOnly);
+      this.cacheLoaded(name, this.lookUp(name), values[i], isBlind, headOnly);
     });
   }
 
-  /** Loads an uncached record synchronously (`Engine.getNow`). Returns false if the engine declines. */
+  /** Loads a record that `find` has just missed, synchronously (`Engine.getNow`). Returns false if the engine declines. */
   loadNow(key: Buffer, name: string, isBlind = false): boolean {
     const headOnly = this.mayOmitValue(isBlind);
-    const value = getNow(this.engine, this.engineKeyOf(key), { headOnly });
+    const value = getNow(this.engine, this.engineKeyOf(key), { headOnly, mayBorrow: true });
     if (value === NOT_READY) return false;
-    this.cacheLoaded(name, value, isBlind, headOnly);
+    this.cacheLoaded(name, this.cachedRecords.get(name), value, isBlind, headOnly);
     return true;
   }
 
@@ -458,14 +464,20 @@ export class SlotState {
     this.postings.clear();
   }
 
-  private cacheLoaded(name: string, loaded: Buffer | undefined, isBlind: boolean, mayBeHead: boolean): void {
-    const previous = this.lookUp(name);
+  /** Keeps no reference to `loaded`. */
+  private cacheLoaded(
+    name: string,
+    previous: CachedRecord | 'absent' | undefined,
+    loaded: Buffer | undefined,
+    isBlind: boolean,
+    mayBeHead: boolean,
+  ): void {
     if (previous === 'absent') return;
     if (previous !== undefined && !(isBlind ? this.lacksSize(previous) : previous.lacksValue)) return;
     // A large value was read only for its size. Deleting many keys must not keep all of theirs in memory.
     const value = isBlind && loaded && loaded.length > TEXT_BYTES_MAX ? withoutStringValue(loaded) : loaded;
-    const record = value && decodeRecord(value);
-    const cached = this.order.createRecord(name, record && toCompactRecord(record));
+    const record = value && (decodePlainText(value) ?? toCompactRecord(decodeRecord(Buffer.from(value))));
+    const cached = this.order.createRecord(name, record);
     if (loaded && value) {
       cached.lackingBytes = loaded.length - value.length;
       cached.lacksValue = cached.lackingBytes > 0 || (mayBeHead && isStringHead(value));

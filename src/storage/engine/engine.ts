@@ -56,6 +56,8 @@ export interface Engine {
 export interface ReadOptions {
   /** Allows the engine to return only the head of a large value, if `RowLayout.isHeadEnoughToOverwrite` says so. */
   readonly headOnly?: boolean;
+  /** Allows `getNow` to return a buffer that the next read overwrites. */
+  readonly mayBorrow?: boolean;
   /** Allows `getNow` to open a file, and to read a value of any size. */
   readonly mayBeSlow?: boolean;
 }

@@ -115,14 +115,19 @@ export class Block {
 
   /** Returns a copy of the key's value. Throws `CorruptionError` if another row is at its position. */
   value(key: Buffer, extent: ValueExtent): Buffer {
+    const found = this.borrowValue(key, extent);
+    const value = Buffer.allocUnsafe(found.length);
+    value.set(found);
+    return value;
+  }
+
+  /** Like `value`, but the result is valid only until the next read of any block. */
+  borrowValue(key: Buffer, extent: ValueExtent): Buffer {
     const end = extent.position + ROW_OVERHEAD_BYTES + key.length + extent.valueBytes;
     const rows = this.isLegacy
       ? undefined
       : decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, end, scratchFor);
-    const found = this.slice(key, extent, rows);
-    const value = Buffer.allocUnsafe(found.length);
-    value.set(found);
-    return value;
+    return this.slice(key, extent, rows);
   }
 
   /** Like `value`, for several keys. The results may share a larger buffer. */

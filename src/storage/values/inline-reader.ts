@@ -21,7 +21,9 @@ export class InlineReader {
     if (!isMarked(stored) || !this.layout.isSeparable(key)) return stored;
     const pointer = parsePointer(stored);
     if (pointer === undefined || isHeadEnough(this.layout, stored, options)) return inlinePart(stored);
-    return this.files.readBlockNow(pointer, options?.mayBeSlow)?.value(key, pointer) ?? NOT_READY;
+    const block = this.files.readBlockNow(pointer, options?.mayBeSlow);
+    if (block === undefined) return NOT_READY;
+    return options?.mayBorrow ? block.borrowValue(key, pointer) : block.value(key, pointer);
   }
 }
 

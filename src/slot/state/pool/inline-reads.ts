@@ -9,7 +9,7 @@
  * loop's time.
  *
  * A read is also slow if the thread loses its core or collects garbage. Suspending inline reads then would add work
- * to a machine that is already short of CPU, so such a read counts only a little.
+ * to a machine that is already short of CPU, so such a read counts only if it was very slow, and only a little.
  */
 import type { Env } from '../../../runtime/env.js';
 
@@ -22,11 +22,13 @@ const DEBT_MS_MAX = 5;
 const WAITING_SHARE = 0.05;
 /** The most that a read adds to the debt if no disk was read. It is not 0, because some file systems report no reads. */
 const CACHED_EXCESS_MS_MAX = 0.25;
+/** Counting the disk reads takes a system call. */
+const DISK_SAMPLE_MS = 2;
 
 export class InlineReads {
   private debtMs = 0;
   private updatedAtMs = 0;
-  private diskReads: number | undefined;
+  private disk = { reads: -1, isActive: true, sampledAtMs: Number.NEGATIVE_INFINITY };
 
   /** Without a target, or with a target of 0, there are no inline reads. */
   constructor(private readonly settings: { readonly inlineReadMicros?: number }) {}
@@ -45,11 +47,15 @@ export class InlineReads {
   }
 
   end(env: Pick<Env, 'monotonicMs' | 'diskReads'>, startedMs: number): void {
-    let excessMs = env.monotonicMs() - startedMs - this.settings.inlineReadMicros! / 1000;
-    if (excessMs > CACHED_EXCESS_MS_MAX && env.diskReads !== undefined) {
-      const diskReads = env.diskReads();
-      if (diskReads === this.diskReads) excessMs = CACHED_EXCESS_MS_MAX;
-      this.diskReads = diskReads;
+    const nowMs = env.monotonicMs();
+    let excessMs = nowMs - startedMs - this.settings.inlineReadMicros! / 1000;
+    if (excessMs > 0 && env.diskReads !== undefined) {
+      const isVerySlow = excessMs > CACHED_EXCESS_MS_MAX;
+      if (isVerySlow || nowMs - this.disk.sampledAtMs >= DISK_SAMPLE_MS) {
+        const reads = env.diskReads();
+        this.disk = { reads, isActive: reads !== this.disk.reads, sampledAtMs: nowMs };
+      }
+      if (!this.disk.isActive) excessMs = isVerySlow ? CACHED_EXCESS_MS_MAX : 0;
     }
     this.debtMs = Math.max(0, this.debtMs + excessMs);
   }

@@ -18,8 +18,6 @@ const BITS_PER_KEY = 20;
 const BITS_PER_KEY_MIN = 10;
 const FIRST_STAGE_BYTES = 32 * 1024;
 const GROWTH = 3;
-/** Odd multipliers that derive the bit of each word from one hash. */
-const SALTS = Int32Array.from({ length: BLOCK_WORDS }, (_, word) => mix(word + 1) | 1);
 
 export class KeyFilter {
   private readonly stages: Int32Array[] = [];
@@ -28,15 +26,17 @@ export class KeyFilter {
   private isOverfilled = false;
   bytes = 0;
 
-  /** Returns false, without adding the key, if the filter would have to grow beyond `bytesMax`. */
-  add(name: string, bytesMax: number): boolean {
+  /** Returns false, without adding the key, if the filter would have to grow beyond `bytesMax`. `isNew` saves a lookup. */
+  add(name: string, bytesMax: number, isNew = false): boolean {
     const hashes = hashName(name);
-    if (this.contains(hashes)) return true;
+    if (!isNew && this.contains(hashes)) return true;
     if (this.room === 0 && !this.grow(bytesMax)) return false;
     this.room--;
     const stage = this.stages.at(-1)!;
     const block = blockOf(stage, hashes[0]!);
-    for (let word = 0; word < BLOCK_WORDS; word++) stage[block + word]! |= bitOf(hashes[1]!, word);
+    const halves = [hashes[1]!, mix(hashes[1]!)];
+    for (let word = 0; word < BLOCK_WORDS; word++)
+      stage[block + word]! |= 1 << (halves[word >> 2]! >> (8 * word));
     return true;
   }
 
@@ -45,13 +45,14 @@ export class KeyFilter {
   }
 
   private contains(hashes: Int32Array): boolean {
-    for (const stage of this.stages) {
-      const block = blockOf(stage, hashes[0]!);
-      // Without an unpredictable branch, the CPU fetches the blocks of all stages at once.
-      let missingBits = 0;
-      for (let word = 0; word < BLOCK_WORDS; word++)
-        missingBits |= ~stage[block + word]! & bitOf(hashes[1]!, word);
-      if (missingBits === 0) return true;
+    const { stages } = this;
+    const position = hashes[0]!;
+    const bits = hashes[1]!;
+    for (let at = 0; at < stages.length; at++) {
+      const stage = stages[at]!;
+      const block = blockOf(stage, position);
+      // Half a block nearly always decides. The branch is thus predictable, and the CPU fetches all blocks at once.
+      if (hasBits(stage, block, bits) && hasBits(stage, block + BLOCK_WORDS / 2, mix(bits))) return true;
     }
     return false;
   }
@@ -75,9 +76,12 @@ export class KeyFilter {
 }
 
 function blockOf(stage: Int32Array, hash: number): number {
-  return ((hash >>> 1) % (stage.length / BLOCK_WORDS)) * BLOCK_WORDS;
+  return ((hash >>> 1) * 2 ** -31 * stage.length) & -BLOCK_WORDS;
 }
 
-function bitOf(hash: number, word: number): number {
-  return 1 << (Math.imul(hash, SALTS[word]!) >>> 27);
+/** Tests one bit in each of four words. Each byte of `bits` selects one, because a shift uses its count modulo 32. */
+function hasBits(stage: Int32Array, at: number, bits: number): boolean {
+  const low = (stage[at]! >> bits) & (stage[at + 1]! >> (bits >> 8));
+  const high = (stage[at + 2]! >> (bits >> 16)) & (stage[at + 3]! >> (bits >> 24));
+  return (low & high & 1) === 1;
 }

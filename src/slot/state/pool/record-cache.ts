@@ -4,8 +4,9 @@
  * Records are evicted with the clock algorithm. A record that the admission policy has rejected is *transient*:
  * it is dropped as soon as no command is waiting for it, and its next version is written past the cache.
  *
- * Invariant: while there is a `filter`, it contains every existing key that is not cached. A state that starts
- * empty has one, until it outgrows its share of the pool.
+ * Invariant: while there is a `filter`, it contains every existing key that is not cached. It also matches every
+ * transient record, which would not have been loaded otherwise. A state that starts empty has a filter, until it
+ * outgrows its share of the pool.
  */
 
 import { type CachedRecord, cachedBytes } from './cached-record.js';
@@ -103,12 +104,12 @@ export class RecordCache {
   /** Called when a key has been written without being cached. `endWrites` must follow before it is looked up. */
   onBypassed({ name, record }: CachedRecord, previous: CachedRecord | undefined): void {
     if (previous !== undefined) this.remove(previous);
-    if (record !== undefined && this.filter !== undefined) this.bypassed.push(name);
+    else if (record !== undefined && this.filter !== undefined) this.bypassed.push(name);
   }
 
   /** Updates the filter. Doing so between the writes of a transaction could make a key that it found absent unknown. */
   endWrites(): void {
-    while (this.bypassed.length > 0) this.addToFilter(this.bypassed.pop()!);
+    while (this.bypassed.length > 0) this.addToFilter(this.bypassed.pop()!, true);
   }
 
   /** Called when pins have been released. Pinned records postpone the next drop, so this brings it forward. */
@@ -145,7 +146,7 @@ export class RecordCache {
   /** Removes a record that can be loaded again. */
   drop(cached: CachedRecord): void {
     this.remove(cached);
-    if (cached.record !== undefined) this.addToFilter(cached.name);
+    if (cached.record !== undefined && !cached.isTransient) this.addToFilter(cached.name, false);
   }
 
   private remove(cached: CachedRecord): void {
@@ -153,8 +154,8 @@ export class RecordCache {
     this.recordBytes -= cachedBytes(cached);
   }
 
-  private addToFilter(name: string): void {
-    if (this.filter?.add(name, this.policy.filterBytesMax) === false) this.filter = undefined;
+  private addToFilter(name: string, isNew: boolean): void {
+    if (this.filter?.add(name, this.policy.filterBytesMax, isNew) === false) this.filter = undefined;
   }
 
   /** Drops the filter if the slot's share of the pool has become too small for it. */
