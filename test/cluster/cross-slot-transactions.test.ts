@@ -19,7 +19,9 @@ let cluster: TalusCluster;
 let client: RespClient;
 
 before(async () => {
-  cluster = await TalusCluster.start({ args: ['--slots', '8'] });
+  // On shared cores, a single step of a large transaction takes seconds.
+  const environment = { TALUS_REQUEST_TIMEOUT_MS: '15000' };
+  cluster = await TalusCluster.start({ args: ['--slots', '8'], environment });
   client = await cluster.connect(1, REPLY_MS_MAX);
 });
 
