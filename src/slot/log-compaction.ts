@@ -6,6 +6,7 @@
  * The retained entries are the *tail*. `LogRetention` limits its size, and `TailExpiry` shortens it further
  * when no member is likely to need it.
  */
+import { membersOf } from '../raft/membership.js';
 import type { MemberId } from '../raft/message.js';
 import type { Raft } from '../raft/raft.js';
 import type { RecoveredReplica } from '../storage/binlog/binlog.js';
@@ -130,8 +131,7 @@ export class TailExpiry {
 
   /** Returns the index up to which the tail has expired now, or 0. Call this periodically. */
   expiredIndex(durableIndex: number, nowMs: number): number {
-    const { voters, votersOutgoing, learners } = this.raft.status.configuration;
-    const others = voters.concat(votersOutgoing, learners).filter((member) => member !== this.self);
+    const others = membersOf(this.raft.status.configuration).filter((member) => member !== this.self);
     if (others.length === 0) return durableIndex;
     const { period } = this;
     if (others.some(this.isDown)) this.period = undefined;

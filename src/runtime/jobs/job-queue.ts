@@ -18,12 +18,14 @@ export const RECHECK_MS = 100;
 const CREDIT_MS_MAX = 1;
 /** A step that stalled, for example in an election, is not charged more than this. */
 const CHARGE_MS_MAX = 1000;
-/** However small its share, a queue does not pause for longer. A peer that waits for the job would time out. */
+/** However small its share, a queue does not pause for longer. */
 const PAUSE_MS_MAX: Partial<Record<JobKind, number>> = {
+  // A peer waits for these kinds, and would time out.
   snapshot: 2000,
   backup: 2000,
   digest: 2000,
   measurement: 2000,
+  // A single step may take seconds.
   compaction: 120_000,
 };
 const OTHER_PAUSE_MS_MAX = 20_000;

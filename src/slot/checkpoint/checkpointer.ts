@@ -409,10 +409,7 @@ export class Checkpointer {
       // Slots that are due slow down writers, so they go first, even if this round has already written them. The other
       // slots go first in every second batch.
       const due = this.dueSlots();
-      const order =
-        due.length === 0
-          ? remaining
-          : new Set(batchNumber % 2 === 0 ? [...due, ...remaining] : [...remaining, ...due]);
+      const order = new Set(batchNumber % 2 === 0 ? [...due, ...remaining] : [...remaining, ...due]);
       const frozenSlots = this.freezeBatch(order, remaining, previouslyMissed);
       if (frozenSlots.length > 0) await this.write(frozenSlots);
     }
