@@ -7,7 +7,8 @@ import type { TestContext } from 'node:test';
 /** Creates a directory that is removed when the test ends. Without a context, the caller must remove it. */
 export function temporaryDirectory(context?: TestContext): string {
   const directory = mkdtempSync(join(tmpdir(), 'talus-test-'));
-  context?.after(() => removeDirectory(directory));
+  // An `after` hook would run before the hooks that stop the processes which use the directory.
+  context?.signal.addEventListener('abort', () => removeDirectory(directory));
   return directory;
 }
 

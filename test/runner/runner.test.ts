@@ -1,6 +1,6 @@
 /** Tests the test runner on small generated files, and checks that CI covers every guide. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
@@ -47,6 +47,15 @@ test('a file that hangs fails at its time limit', async (context) => {
   const { text, isSuccess } = await runSource(context, 'for (;;);', 500);
   assert.match(text, /timed out after 0.5 s/);
   assert.ok(!isSuccess);
+});
+
+test('a temporary directory outlives the hooks that stop its users, but not its test', async (context) => {
+  let directory = '';
+  await context.test('a user of the directory', (inner) => {
+    directory = temporaryDirectory(inner);
+    inner.after(() => assert.ok(existsSync(directory)));
+  });
+  assert.ok(!existsSync(directory));
 });
 
 test('a process that outlives its test file is killed', async (context) => {
