@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { every, pause, withJobs } from '../../src/runtime/env.js';
-import type { JobSpec } from '../../src/runtime/jobs/job.js';
+import { debtForShare, type JobSpec } from '../../src/runtime/jobs/job.js';
 import { RecurringJob } from '../../src/runtime/jobs/recurring-job.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
@@ -72,6 +72,14 @@ test('urgent jobs get 5% of the time together, however many kinds there are', as
   for (const kind of ['backup', 'indexing', 'expiry'] as const)
     void loop.start({ kind, urgentAfterMs: 1000 });
   await loop.assertShares(0.0125, 0.0125, 0.0125, 0.0125);
+});
+
+test('a job in debt does not starve the jobs that someone is waiting for', async () => {
+  const loop = new Loop(0.3);
+  void loop.start({ kind: 'split', urgentAfterMs: 1000 });
+  await loop.assertShares(0.2);
+  void loop.start({ kind: 'backup', debt: () => debtForShare(0.4) });
+  await loop.assertShares(0.21, 0.41);
 });
 
 test('debt raises the share, and then slows writes down', async () => {

@@ -16,6 +16,8 @@ const UTILIZATION_TARGET = 0.5;
 const SHARE_MIN = 0.02;
 /** The further fraction that all urgent jobs get together. */
 const URGENT_SHARE = 0.03;
+/** A job in debt takes all the time that clients leave. Urgent jobs then get this fraction of its share, if that is more. */
+const URGENT_SHARE_OF_DEBT = 0.5;
 /** A node with fewer calls of `onClientWork`, as from a monitoring agent, counts as idle. */
 const IDLE_REQUESTS_PER_MS = 0.1;
 /**
@@ -100,14 +102,17 @@ export class JobScheduler {
 
   private shareFor({ spec: { kind }, debt }: Job): number {
     if (this.isIdle) return 1;
-    let [weights, urgencies] = [0, 0];
-    for (const [other, { isRunnable, urgency }] of this.queues) {
-      if (!isRunnable && other !== kind) continue;
-      weights += JOB_WEIGHTS[other];
-      urgencies += urgency;
+    let [weights, urgencies, urgentShare] = [0, 0, URGENT_SHARE];
+    for (const [otherKind, other] of this.queues) {
+      if (otherKind !== kind) {
+        urgentShare = Math.max(urgentShare, URGENT_SHARE_OF_DEBT * shareOfDebt(other.debt));
+        if (!other.isRunnable) continue;
+      }
+      weights += JOB_WEIGHTS[otherKind];
+      urgencies += other.urgency;
     }
     const queue = this.queues.get(kind)!;
-    const forUrgency = (URGENT_SHARE * queue.urgency) / Math.max(1, urgencies);
+    const forUrgency = (urgentShare * queue.urgency) / Math.max(1, urgencies);
     return (this.share * JOB_WEIGHTS[kind]) / weights + forUrgency + shareOfDebt(Math.max(debt, queue.debt));
   }
 
