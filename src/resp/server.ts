@@ -1,6 +1,6 @@
 /**
- * The RESP server. It accepts TCP or TLS connections and creates a `Connection` for each. This file and
- * resp/shared-reads.ts are the only ones in resp/ that use the network.
+ * The RESP server. It accepts TCP or TLS connections and creates a `Connection` for each. This file,
+ * resp/shared-reads.ts and resp/socket-stream.ts are the only ones in resp/ that use the network.
  *
  * A client that closes its sending side still gets its replies. A client beyond the connection limit gets an
  * error and is disconnected. When the server closes a connection, it keeps reading and discarding input for a
@@ -12,12 +12,12 @@ import net from 'node:net';
 import tls from 'node:tls';
 import type { Env } from '../runtime/env.js';
 import { clientDescriptorMax } from '../runtime/open-files.js';
-import type { ByteStream } from './byte-stream.js';
 import type { ClientMemory } from './client-memory.js';
 import { Connection, type RequestHandler } from './connection.js';
 import { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionLimits } from './limits.js';
 import { type ReadSocket, readAsStream, readShared } from './shared-reads.js';
+import { closeGracefully, descriptorOf, SocketStream } from './socket-stream.js';
 import { ReplyWriter } from './writer.js';
 
 export interface RespServerOptions {
@@ -58,8 +58,6 @@ export const SOCKET_OPTIONS = {
   keepAliveInitialDelay: KEEP_ALIVE_MS,
 };
 const TLS_HANDSHAKE_MS = 10_000;
-/** How long the server keeps reading from a socket that it has closed, so that the last reply arrives. */
-const LINGER_MS = 1_000;
 const MAX_CLIENTS_ERROR = '-ERR max number of clients reached\r\n';
 
 const LISTEN_ERROR_MESSAGES: Readonly<Record<string, string>> = {
@@ -228,8 +226,7 @@ export class RespServer {
   /** Returns false if the socket is rejected because of the connection limit. */
   private admit(socket: net.Socket): boolean {
     socket.on('error', ignore);
-    const descriptor = (socket as { _handle?: { fd?: number } })._handle?.fd ?? 0;
-    const isReserved = descriptor > this.descriptorMax;
+    const isReserved = descriptorOf(socket) > this.descriptorMax;
     if (isReserved || this.sockets.size >= this.options.maxClients) {
       this.rejected += 1;
       if (this.options.tls === undefined) this.reject(socket);
@@ -297,80 +294,6 @@ export class RespServer {
     addCounts(this.closedTotals, connection);
     if (this.draining?.delete(connection) && this.draining.size === 0) this.closeAllWhenIdle();
   }
-}
-
-/**
- * Adapts a socket to `ByteStream`. It does not use the socket's `drain` event, which fires only after the
- * high-water mark has been exceeded, because the connection's own limit may be lower.
- */
-class SocketStream implements ByteStream {
-  /** Set before the first write. */
-  drained: () => void = () => {};
-  /** If set, `end` keeps the socket open until the client closes it, instead of for `LINGER_MS`. */
-  waitsForClient = false;
-  private readonly socket: net.Socket;
-  private readonly env: Pick<Env, 'after'>;
-  private readonly written = (): void => {
-    if (this.socket.writableLength > 0) return;
-    if (this.socket.timeout) this.socket.setTimeout(0);
-    this.drained();
-  };
-
-  constructor(socket: net.Socket, env: Pick<Env, 'after'>) {
-    this.socket = socket;
-    this.env = env;
-  }
-
-  get unsentBytes(): number {
-    return this.socket.writableLength;
-  }
-
-  write(bytes: Buffer): void {
-    this.socket.write(bytes, this.written);
-  }
-
-  /** Uses the socket's own timer, because only that timer sees the progress of a large write. */
-  watch(timeoutMs: number): void {
-    this.socket.setTimeout(timeoutMs);
-  }
-
-  pause(): void {
-    this.socket.pause();
-  }
-
-  resume(): void {
-    this.socket.resume();
-  }
-
-  end(): void {
-    if (this.waitsForClient) this.socket.end().resume();
-    else closeGracefully(this.socket, this.env);
-  }
-
-  destroy(): void {
-    this.socket.destroy();
-  }
-}
-
-/**
- * Sends the buffered output and a FIN, and keeps reading until the client closes its side. Node.js then
- * closes the socket.
- */
-function closeGracefully(socket: net.Socket, env: Pick<Env, 'after'>): void {
-  if (areBothSidesDone(socket)) return void socket.destroy();
-  socket.end(() => {
-    const deadline = env.after(LINGER_MS, () => socket.destroy());
-    socket.once('close', () => deadline.cancel());
-  });
-  socket.resume();
-}
-
-/**
- * Returns whether the client has closed its side and all output has been passed to the kernel, which will
- * still deliver it. Always false for TLS, which has its own shutdown.
- */
-function areBothSidesDone(socket: net.Socket): boolean {
-  return socket.readableEnded && socket.writableLength === 0 && !(socket instanceof tls.TLSSocket);
 }
 
 function addCounts(
