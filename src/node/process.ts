@@ -34,6 +34,7 @@ import { isCorruption } from '../storage/corruption.js';
 import { DiskFull } from '../storage/disk-full.js';
 import { CRITICAL_FRACTION } from '../storage/disk-space.js';
 import { nodeFiles } from '../storage/node-files.js';
+import { inlineBufferGlobal } from '../util/bytes.js';
 import { ActivityReader } from './admin/activity.js';
 import { diskStats } from './admin/disk-stats.js';
 import { startNodeHttp } from './admin/http.js';
@@ -229,6 +230,7 @@ class NodeProcess {
     this.ports = resolvePorts(config);
     limitAccounts(env.memory, config, memoryLimits());
     chargeScriptsTo(env.memory);
+    inlineBufferGlobal();
     seedNameHashes(env.random.u32());
     this.clientMemory = new ClientMemory(env);
     this.security = loadSecurityFromSettings(config);

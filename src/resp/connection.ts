@@ -75,7 +75,12 @@ export class Connection implements EvictableClient {
   private readonly parser: RequestParser;
   private readonly processCallback = (): void => this.processRequests();
   private readonly sendCallback = (): void => this.sendReplies();
-  private readonly batchEntry: BatchedClient = { round: 0, send: this.sendCallback };
+  private readonly batchEntry: BatchedClient = {
+    round: 0,
+    prepare: () => this.announceRequest(),
+    process: this.processCallback,
+    send: this.sendCallback,
+  };
 
   private state: State = 'open';
   private currentProtocol: Protocol = 2;
@@ -284,7 +289,12 @@ export class Connection implements EvictableClient {
     if (!batcher.isBatching || this.outgoing.length > 0 || !this.wasServedAtOnce)
       return this.processRequests();
     this.isProcessScheduled = true;
-    batcher.afterReads(this.processCallback);
+    batcher.afterReads(this.batchEntry);
+  }
+
+  private announceRequest(): void {
+    const argv = this.mayDispatch() ? this.parse(true) : undefined;
+    if (argv !== undefined) this.handler.expect?.(argv);
   }
 
   private schedule(hasPriority = false): void {
@@ -345,9 +355,9 @@ export class Connection implements EvictableClient {
     return this.state === 'open' && this.blockingReply === undefined && this.outgoing.hasCapacity;
   }
 
-  private parse(): Buffer[] | undefined {
+  private parse(isPeek = false): Buffer[] | undefined {
     try {
-      return this.parser.next();
+      return isPeek ? this.parser.peek() : this.parser.next();
     } catch (failure) {
       if (!(failure instanceof ProtocolError)) throw failure;
       if (failure.quiet) this.kill();

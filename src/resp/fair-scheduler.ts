@@ -5,7 +5,7 @@
  *
  * Invariants:
  * - Clients that made no progress run first in the next iteration, in the order in which they asked.
- * - At most `requestsMax` requests are dispatched between two runs of the scheduler. This includes both
+ * - At most `requestsMax` requests are dispatched between two runs of the scheduler or batcher. This includes both
  *   queued clients and requests that arrive in the meantime.
  */
 import { type Env, LOOP_BUDGET_MS } from '../runtime/env.js';
@@ -49,7 +49,13 @@ export class FairScheduler {
   ) {
     this.replySharing = after && new ReplySharing(after);
     this.requestsLeft = requestsMax;
-    this.batcher = new ReplyBatcher(deferOnce);
+    this.batcher = new ReplyBatcher((run) =>
+      deferOnce(() => {
+        // Unless other clients are waiting for it, a batch gets a new budget, so that it is not cut in two.
+        if (!this.isScheduled) this.requestsLeft = requestsMax;
+        run();
+      }),
+    );
   }
 
   /** True if no more requests may be dispatched in this iteration. */

@@ -419,7 +419,8 @@ class ReplyQueue {
 
   private trim(): void {
     if (this.front === this.entries.length) {
-      this.entries.length = 0;
+      // Unlike setting the length, this keeps the array's memory.
+      while (this.entries.length > 0) this.entries.pop();
       this.front = 0;
     } else if (this.front === TRIM_LENGTH) {
       this.entries = this.entries.slice(TRIM_LENGTH);

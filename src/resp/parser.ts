@@ -61,6 +61,9 @@ export class RequestParser {
   private argumentsLeft = 0;
   private bulkBytes = 0;
   private requestBytes = 0;
+  /** The result of `peek`, and the number of buffered bytes that it consumed. */
+  private peeked: Buffer[] | undefined;
+  private peekedBytes = 0;
 
   constructor(limits: ParserLimits = DEFAULT_PARSER_LIMITS) {
     this.limits = limits;
@@ -73,7 +76,7 @@ export class RequestParser {
 
   /** Bytes that were received and are not part of a complete argument yet. */
   get bufferedBytes(): number {
-    return this.inputBuffer.bufferedBytes;
+    return this.inputBuffer.bufferedBytes + this.peekedBytes;
   }
 
   /** The bytes that have been received of an incomplete request. */
@@ -91,6 +94,21 @@ export class RequestParser {
    * more bytes are needed.
    */
   next(): Buffer[] | undefined {
+    const { peeked } = this;
+    this.peeked = undefined;
+    this.peekedBytes = 0;
+    return peeked ?? this.parse();
+  }
+
+  /** Like `next`, but the request still counts as buffered, and `next` returns it again. */
+  peek(): Buffer[] | undefined {
+    const { bufferedBytes } = this;
+    this.peeked = this.next();
+    if (this.peeked !== undefined) this.peekedBytes = bufferedBytes - this.bufferedBytes;
+    return this.peeked;
+  }
+
+  private parse(): Buffer[] | undefined {
     for (;;) {
       switch (this.stage) {
         case 'request':
@@ -122,6 +140,8 @@ export class RequestParser {
   clear(): void {
     this.stage = 'dead';
     this.argv = [];
+    this.peeked = undefined;
+    this.peekedBytes = 0;
     this.inputBuffer.clear();
   }
 

@@ -1,6 +1,6 @@
 /**
- * Serves many active clients in stages: an event loop iteration first reads all sockets, then runs all requests, and
- * then writes all replies.
+ * Serves many active clients in stages: an event loop iteration first reads all sockets, then parses and
+ * announces all requests, then runs them, and then writes all replies.
  *
  * Each stage finds its code in the CPU's caches, which the kernel's network code would evict between two requests. And
  * a client process that waits on several connections wakes only once. With few clients, each request is served
@@ -14,10 +14,14 @@
 const REPLIES_PER_ROUND = 64;
 /** With fewer active clients than this, replies are sent immediately. */
 const BATCHING_CLIENTS_MIN = 8;
+/** The requests of further clients would not run in this iteration. */
+const PREPARED_CLIENTS_MAX = 256;
 
 export interface BatchedClient {
   /** The last round in which the client got a reply, or 0 if it never did. */
   round: number;
+  prepare(): void;
+  process(): void;
   send(): void;
 }
 
@@ -31,7 +35,7 @@ export class ReplyBatcher {
   private clients = 0;
   private previousRoundClients = 0;
   private round = 1;
-  private readonly received: (() => void)[] = [];
+  private readonly received: BatchedClient[] = [];
   private isScheduled = false;
 
   /** `defer` runs a callback after the requests that have already arrived. */
@@ -41,9 +45,9 @@ export class ReplyBatcher {
     return this.previousRoundClients >= BATCHING_CLIENTS_MIN;
   }
 
-  /** Runs `process` once all sockets have been read. */
-  afterReads(process: () => void): void {
-    this.received.push(process);
+  /** Processes the client's input once all sockets have been read. */
+  afterReads(client: BatchedClient): void {
+    this.received.push(client);
     this.schedule();
   }
 
@@ -61,7 +65,9 @@ export class ReplyBatcher {
   }
 
   private runStages(): void {
-    for (const process of this.received.splice(0)) process();
+    const received = this.received.splice(0);
+    for (const client of received.slice(0, PREPARED_CLIENTS_MAX)) client.prepare();
+    for (const client of received) client.process();
     this.isScheduled = false;
     const { waiting } = this;
     this.waiting = [];

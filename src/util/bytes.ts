@@ -35,6 +35,11 @@ export function u32(value: number): Buffer {
   return out;
 }
 
+/** Node.js defines the global `Buffer` with a getter, which V8 calls on every use. This makes it a plain property. */
+export function inlineBufferGlobal(): void {
+  Object.defineProperty(globalThis, 'Buffer', { value: Buffer, writable: true });
+}
+
 /** The class of the buffers that `subarray` returns. */
 const BufferView = (
   Buffer as unknown as Record<symbol, new (...view: [ArrayBufferLike, number, number]) => Buffer>

@@ -232,6 +232,10 @@ export function recordLoads(state: SlotState): { readonly keys: Buffer[]; readon
     loaded.keys.push(...keys);
     return loadUncached.call(state, keys, ...rest);
   };
-  state.loadNow = (key, ...rest) => loadNow.call(state, key, ...rest) && loaded.keys.push(key) > 0;
+  state.loadNow = (names, ...rest) => {
+    const count = loadNow.call(state, names, ...rest);
+    loaded.keys.push(...names.slice(0, count).map((name) => Buffer.from(name, 'latin1')));
+    return count;
+  };
   return loaded;
 }

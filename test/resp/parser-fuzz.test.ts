@@ -62,3 +62,24 @@ test('the parser never buffers more bytes than it was fed', () => {
     { numRuns: 300 },
   );
 });
+
+test('a request that was peeked at stays buffered, and is returned exactly once', () => {
+  fc.assert(
+    fc.property(fc.array(request, { maxLength: 8 }), fc.nat(), (requests, seed) => {
+      const parser = new RequestParser();
+      const parsed = [];
+      for (const chunk of randomChunks(
+        Buffer.concat(requests.map((argv) => multibulk(...argv))),
+        seededRandom(seed),
+      )) {
+        parser.feed(chunk);
+        for (let peeked = parser.peek(); peeked !== undefined; peeked = parser.peek()) {
+          assert.equal(parser.peek(), peeked);
+          assert.ok(parser.bufferedBytes > 0);
+          parsed.push(parser.next());
+        }
+      }
+      assert.deepEqual([parsed, parser.hasInput], [requests, false]);
+    }),
+  );
+});

@@ -15,7 +15,14 @@ function createHarness(clients: number): {
   const deferred: (() => void)[] = [];
   const sent: number[] = new Array(clients).fill(0);
   const batcher = new ReplyBatcher((run) => void deferred.push(run));
-  const batchedClients = sent.map((_, id): BatchedClient => ({ round: 0, send: () => void sent[id]!++ }));
+  const batchedClients = sent.map(
+    (_, id): BatchedClient => ({
+      round: 0,
+      prepare: assert.fail,
+      process: assert.fail,
+      send: () => void sent[id]!++,
+    }),
+  );
   const all = (): number => sent.reduce((sum, one) => sum + one, 0);
   const replyToAll = (): number => {
     const before = all();
@@ -53,18 +60,25 @@ test('many clients are served in stages: all requests run before the first reply
   const batcher = new ReplyBatcher((run) => void deferred.push(run));
   const clients = Array.from(
     { length: 50 },
-    (): BatchedClient => ({ round: 0, send: () => void events.push('reply') }),
+    (): BatchedClient => ({
+      round: 0,
+      prepare: () => void events.push('hint'),
+      process() {
+        events.push('request');
+        batcher.send(this);
+      },
+      send: () => void events.push('reply'),
+    }),
   );
   while (!batcher.isBatching) for (const client of clients) batcher.send(client);
   for (const run of deferred.splice(0)) run();
   events.length = 0;
-  for (const client of clients)
-    batcher.afterReads(() => {
-      events.push('request');
-      batcher.send(client);
-    });
+  for (const client of clients) batcher.afterReads(client);
   assert.deepEqual([events.length, deferred.length], [0, 1]);
   deferred.pop()!();
-  assert.deepEqual(events, [...clients.map(() => 'request'), ...clients.map(() => 'reply')]);
+  assert.deepEqual(
+    events,
+    ['hint', 'request', 'reply'].flatMap((stage) => clients.map(() => stage)),
+  );
   assert.equal(deferred.length, 0, 'the replies need no further iteration');
 });

@@ -89,6 +89,35 @@ test('a transaction that reads 300 uncached keys causes one page fault, and coun
   assert.equal(harness.stats.keysMissed, before.keysMissed);
 });
 
+test('a miss also loads the keys of the expected reads, once each and without hiding a newer value', async () => {
+  const harness = await PoolHarness.create(INLINE);
+  const cold = await harness.insertCold(20);
+  await harness.readInGroups(cold.splice(0, 10), 1);
+  for (const name of [...cold, ...cold]) harness.member.slot.admission.reads.expect(Buffer.from(name));
+  const changed = cold.pop()!;
+  await harness.run('write', 'pipelined', [`set ${changed} new`]);
+  const before = harness.stats.recordsLoaded;
+  await harness.read(cold.slice(0, 1));
+  assert.equal(harness.stats.recordsLoaded - before, cold.length);
+  await harness.readInGroups(cold, 1);
+  assert.equal(harness.stats.recordsLoaded - before, cold.length);
+  assert.deepEqual(await harness.run('read', 'pipelined', [`get ${changed}`]), ['new@never']);
+});
+
+test('a slow disk delays one batch of inline reads, and is then probed with single reads', async () => {
+  const harness = await PoolHarness.create(INLINE);
+  const cold = await harness.insertCold(120);
+  const counts = [];
+  for (const readMs of [0.05, 10, 10]) {
+    const before = harness.stats.recordsLoadedInline;
+    harness.inlineReadMs = readMs;
+    await harness.read(cold.splice(0, 40), 'atomic');
+    counts.push(harness.stats.recordsLoadedInline - before);
+    await harness.group.clock.pass(5000);
+  }
+  assert.deepEqual(counts, [40, 16, 1]);
+});
+
 test('inline reads stop while they are slow, and resume later', async () => {
   const harness = await PoolHarness.create(INLINE);
   const cold = await harness.insertCold(60);

@@ -1,5 +1,7 @@
 /** Tests what the storage thread adds to the engine contract: inline reads on the host, errors, and callbacks. */
+
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -91,6 +93,27 @@ test('writes take effect in the order of the calls, although a large one takes l
     valueOfRow(1),
     undefined,
   ]);
+});
+
+test('a batch of inline reads returns its rows in order, and ends before one that is too large', async (context) => {
+  const { engine } = await open(context);
+  const [small, large] = [10, 40_000].map((bytes) =>
+    Buffer.concat([valueOfRow(0).subarray(0, 3), randomBytes(bytes)]),
+  );
+  await engine.write(
+    [
+      ...putRows(rowNumbers(100)),
+      { kind: 'put', key: rowKey(100), value: small! },
+      { kind: 'put', key: rowKey(101), value: large! },
+    ],
+    SYNCED,
+  );
+  await eventually('the file to be opened', () => engine.getNow!(rowKey(0)) !== NOT_READY);
+  const values = engine.getManyNow!([70, 100, 500, 3, 70, 101, 4].map(rowKey));
+  assert.deepEqual(
+    Array.from(values, (value) => value && Buffer.from(value)),
+    [valueOfRow(70), small, undefined, valueOfRow(3), valueOfRow(70)],
+  );
 });
 
 test('a scan and a blind write get only the head of a string', async (context) => {

@@ -112,6 +112,13 @@ export class ClientSession implements Session, RequestHandler {
 
   // --- Request path ----------------------------------------------------------------------------------------
 
+  expect(argv: Args): void {
+    const table = this.context.currentTable;
+    if (table === undefined || !this.authenticated || this.transaction.isOpen) return;
+    const request = resolveCommand(argv);
+    if (request.kind !== 'rejected') this.slots.expect(table, request);
+  }
+
   execute(argv: Args, respondToClient: ReplyCallback): 'resume' | 'hold' {
     const request = resolveCommand(argv);
     const isReplyModeOn = this.replies.mode === 'on' && request.spec?.setsReplyMode !== true;

@@ -81,6 +81,15 @@ export class SlotRequests implements CommandSender {
     )?.[0];
   }
 
+  /** Tells the local replica about a read of one value, before the read runs. */
+  expect(table: TableInfo, request: Request): void {
+    const { spec } = request;
+    if (!isRead(spec) || spec.isBlind !== undefined || request.keys.length !== 1) return;
+    const plan = planRequest(request, table);
+    if (plan.kind === 'one')
+      this.deps.router.local.expectRead?.(table.groups[plan.slot]!.groupId, request.keys[0]!);
+  }
+
   /**
    * Runs a command on the slots that it needs. `triedReadNow` is set if the caller has already tried
    * `readNow`.

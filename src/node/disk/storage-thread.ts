@@ -2,6 +2,7 @@
  * The entry point of a node's storage thread (docs/internals/engine.md). It verifies and opens the engine's directory,
  * and then serves the calls of the node's event loop.
  */
+
 import { join } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Env } from '../../runtime/env.js';
@@ -12,6 +13,7 @@ import { exhaustMmapLimit } from '../../storage/engine/level-process.js';
 import { openReopeningEngine } from '../../storage/engine/reopening-engine.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { EngineServer, type Host } from '../../storage/thread/engine-server.js';
+import { inlineBufferGlobal } from '../../util/bytes.js';
 import { openEngineStack } from './engine-stack.js';
 import { SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data.js';
 
@@ -36,6 +38,7 @@ function openDatabase({ log }: Env, host: Host, suspect: boolean): Promise<Engin
   });
 }
 
+inlineBufferGlobal();
 new EngineServer(parentPort!, async (host) => {
   const env = systemEnv(host.log);
   const files = { ...nodeFiles(dataDir), remove: host.removeFile };

@@ -76,6 +76,8 @@ export interface LocalSlots {
     expectedRange?: Interval,
     trackingNodeId?: number,
   ): ReadReplies;
+  /** A hint that `readNow` is about to read the value of this key. */
+  expectRead?(groupId: number, key: Buffer): void;
   execute(groupId: number, request: SlotRequest<Reply, Payload>, expectedTerm: number): void;
   leadership(groupId: number): Leadership;
   /**

@@ -43,7 +43,7 @@ import {
   type ViewableEngine,
   type ViewIterator,
 } from '../../storage/engine/read-view.js';
-import { getNow, rangesOverlap, readAllRows } from '../../storage/engine/rows.js';
+import { getManyNow, getNow, rangesOverlap, readAllRows } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import { ByteReader, ByteWriter, toLatin1 } from '../../util/bytes.js';
 import {
@@ -152,6 +152,10 @@ export class RangeMappedEngine implements ViewableEngine {
 
   getNow(key: Buffer, options?: ReadOptions): InlineRead {
     return getNow(this.engine, this.keyForRead(key), options);
+  }
+
+  getManyNow(keys: readonly Buffer[], options?: ReadOptions): Iterable<Buffer | undefined> {
+    return getManyNow(this.engine, keys.map(this.keyForRead), options);
   }
 
   getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {

@@ -70,6 +70,12 @@ export class Reads<R> {
     }
   }
 
+  /** Notes that a read of the key's value is about to run. */
+  expect(key: Buffer): void {
+    const { state, loader, isLeader } = this.slot;
+    if (isLeader && !state.isFullyCached) loader.expectedReads.add(key);
+  }
+
   /**
    * Like `tryNow`, for a single write command that may turn out to change nothing. Throws `WriteAttempted` if
    * the command tries to write.

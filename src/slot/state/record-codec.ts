@@ -17,7 +17,7 @@ import { KINDS_BY_CODE } from '../../util/data-types.js';
 import { decodeList } from '../model/list-codec.js';
 import type { KeyRecord } from '../model/txn.js';
 import { isCollection, type LongString } from '../model/value-body.js';
-import { type CompactRecord, minDefined, TEXT_BYTES_MAX } from './pool/cached-record.js';
+import { type CompactRecord, minDefined, TEXT_BYTES_MAX, toCompactRecord } from './pool/cached-record.js';
 import {
   decodeAfterHead,
   decodeBody,
@@ -82,10 +82,13 @@ function encodeText(text: string | Buffer, expireAtMs: number | undefined): Buff
   return out;
 }
 
-/** Returns the compact form of a small string without an expiry, or undefined for any other record. */
-export function decodePlainText(bytes: Buffer): string | undefined {
-  const isPlain = bytes[0] === VERSION && bytes[1] === STRING && bytes[2] === 0;
-  return isPlain && bytes.length - 3 <= TEXT_BYTES_MAX ? bytes.toString('latin1', 3) : undefined;
+/** Decodes a record into the form in which it is cached, which keeps no reference to `bytes`. */
+export function decodeCompactRecord(bytes: Buffer): CompactRecord {
+  const isString = bytes[0] === VERSION && bytes[1] === STRING;
+  const isShort = bytes.length - valueOffset(bytes) <= TEXT_BYTES_MAX;
+  if (isString && isShort && bytes[2] === 0) return bytes.toString('latin1', 3);
+  // Everything else is decoded into JavaScript strings.
+  return toCompactRecord(decodeRecord(isString && !isShort ? Buffer.from(bytes) : bytes));
 }
 
 export function decodeRecord(bytes: Buffer): KeyRecord {

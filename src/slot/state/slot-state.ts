@@ -17,8 +17,8 @@
  *   state pointer in the engine, and the old id is garbage collected in the background (see `Checkpointer`).
  */
 
-import { type Engine, NOT_READY, type ReadOptions } from '../../storage/engine/engine.js';
-import { getNow } from '../../storage/engine/rows.js';
+import type { Engine, ReadOptions } from '../../storage/engine/engine.js';
+import { getManyNow } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { borrowKey, borrowRecordKey, recordKey, toKeyName } from '../model/key-encoding.js';
@@ -49,13 +49,7 @@ import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
 import type { InlinePageLoader } from './pool/restarts.js';
-import {
-  decodePlainText,
-  decodeRecord,
-  encodeRecord,
-  isStringHead,
-  withoutStringValue,
-} from './record-codec.js';
+import { decodeCompactRecord, encodeRecord, isStringHead, withoutStringValue } from './record-codec.js';
 import { ScanIndex } from './scan/scan-index.js';
 import type { TxnWrites } from './txn-writes.js';
 import type { AccessHistory } from './usage/access-history.js';
@@ -228,7 +222,7 @@ export class SlotState {
       const address = packed.find(key);
       if (address === undefined) continue;
       const value = packed.copyValue(address);
-      const cached = this.order.createRecord(name, value && toCompactRecord(decodeRecord(value)));
+      const cached = this.order.createRecord(name, value && decodeCompactRecord(value));
       // A layer has room for only one packed version, so a key of the active one must be admitted.
       if (layer === this.buffer.active) this.cachedRecords.put(cached, undefined);
       else this.cachedRecords.putLoaded(cached, undefined);
@@ -374,13 +368,19 @@ export class SlotState {
     });
   }
 
-  /** Loads a record that `find` has just missed, synchronously (`Engine.getNow`). Returns false if the engine declines. */
-  loadNow(key: Buffer, name: string, isBlind = false): boolean {
+  /** Loads records that `find` has just missed, synchronously and in order. Returns how many the engine had ready. */
+  loadNow(names: readonly string[], isBlind = false): number {
     const headOnly = this.mayOmitValue(isBlind);
-    const value = getNow(this.engine, this.engineKeyOf(key), { headOnly, mayBorrow: true });
-    if (value === NOT_READY) return false;
-    this.cacheLoaded(name, this.cachedRecords.get(name), value, isBlind, headOnly);
-    return true;
+    const keys = names.map((name) => {
+      const key = borrowKey(name);
+      return recordKey(this.stateId, this.order.hashesOf(key), key);
+    });
+    let count = 0;
+    for (const value of getManyNow(this.engine, keys, { headOnly })) {
+      const name = names[count++]!;
+      this.cacheLoaded(name, this.cachedRecords.get(name), value, isBlind, headOnly);
+    }
+    return count;
   }
 
   /** A write that replaces or deletes a key needs no value, unless its size must be subtracted from `usage`. */
@@ -476,8 +476,7 @@ export class SlotState {
     if (previous !== undefined && !(isBlind ? this.lacksSize(previous) : previous.lacksValue)) return;
     // A large value was read only for its size. Deleting many keys must not keep all of theirs in memory.
     const value = isBlind && loaded && loaded.length > TEXT_BYTES_MAX ? withoutStringValue(loaded) : loaded;
-    const record = value && (decodePlainText(value) ?? toCompactRecord(decodeRecord(Buffer.from(value))));
-    const cached = this.order.createRecord(name, record);
+    const cached = this.order.createRecord(name, value && decodeCompactRecord(value));
     if (loaded && value) {
       cached.lackingBytes = loaded.length - value.length;
       cached.lacksValue = cached.lackingBytes > 0 || (mayBeHead && isStringHead(value));

@@ -350,7 +350,7 @@ export abstract class BaseView implements View, PageReader {
 
   private loadRecordOrFault(key: Buffer, name: string): CachedRecord | 'absent' {
     const { restarts } = this.progress;
-    if (restarts !== undefined) this.state.inlineLoader?.loadRecordInline(key, name, restarts);
+    if (restarts !== undefined) this.state.inlineLoader?.loadRecordInline(name, restarts);
     const cached = this.state.find(name);
     if (cached === undefined) throw new PageFault([{ kind: 'record', key }]);
     return cached;

@@ -28,6 +28,11 @@ export interface Engine {
    * now. The caller then uses `get`, which also reports any error. The key may be reused after the call.
    */
   readonly getNow?: (key: Buffer, options?: ReadOptions) => InlineRead;
+  /**
+   * Like `getNow`, for several keys. It ends before the first row that is not ready. Each value is valid only until the
+   * next one is requested, and no other read may run in between.
+   */
+  readonly getManyNow?: (keys: readonly Buffer[], options?: ReadOptions) => Iterable<Buffer | undefined>;
   /** Returns the values in the order of `keys`. */
   getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]>;
   /**
@@ -56,8 +61,6 @@ export interface Engine {
 export interface ReadOptions {
   /** Allows the engine to return only the head of a large value, if `RowLayout.isHeadEnoughToOverwrite` says so. */
   readonly headOnly?: boolean;
-  /** Allows `getNow` to return a buffer that the next read overwrites. */
-  readonly mayBorrow?: boolean;
   /** Allows `getNow` to open a file, and to read a value of any size. */
   readonly mayBeSlow?: boolean;
 }

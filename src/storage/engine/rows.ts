@@ -25,6 +25,22 @@ export function getNow(engine: Pick<Engine, 'getNow'>, key: Buffer, options?: Re
   return engine.getNow === undefined ? NOT_READY : engine.getNow(key, options);
 }
 
+/** Calls `Engine.getManyNow` if the engine has it, and otherwise reads one row after another. */
+export function getManyNow(
+  engine: Pick<Engine, 'getNow' | 'getManyNow'>,
+  keys: readonly Buffer[],
+  options?: ReadOptions,
+): Iterable<Buffer | undefined> {
+  if (engine.getManyNow !== undefined) return engine.getManyNow(keys, options);
+  const values: (Buffer | undefined)[] = [];
+  for (const key of keys) {
+    const value = getNow(engine, key, options);
+    if (value === NOT_READY) break;
+    values.push(value);
+  }
+  return values;
+}
+
 /** Returns the smallest key that is greater than `key`. */
 export function keyAfter(key: Buffer): Buffer {
   return Buffer.concat([key, ZERO]);

@@ -7,24 +7,29 @@
  */
 import { ClassicLevel } from 'classic-level';
 import { verifyChecksum } from '../engine/checksum-engine.js';
-import { type InlineRead, NOT_READY } from '../engine/engine.js';
 import { type Database, type DatabaseOptions, type DatabaseOwner, UNCACHED } from '../engine/level-engine.js';
 
+/** Unlike `getSync`, the method that implements it does not look up the encodings on every call. */
+interface NativeDatabase extends Database {
+  _getSync(key: Buffer, options: typeof UNCACHED): Buffer | undefined;
+}
+
 export class SharedDatabase implements DatabaseOwner {
-  private database: Database | undefined;
+  private database: NativeDatabase | undefined;
 
   constructor(private readonly path: string) {}
 
   async open(options: DatabaseOptions): Promise<void> {
-    const database: Database = new ClassicLevel(this.path, options);
+    const database = new ClassicLevel(this.path, options) as NativeDatabase;
     await database.open();
     this.database = database;
   }
 
-  getNow(key: Buffer): InlineRead {
-    if (this.database === undefined) return NOT_READY;
-    const stored = this.database.getSync(key, UNCACHED);
-    return stored && verifyChecksum(key, stored);
+  getManyNow(keys: readonly Buffer[]): readonly (Buffer | undefined)[] {
+    const { database } = this;
+    if (database === undefined) return [];
+    const rows = keys.map((key) => database._getSync(key, UNCACHED));
+    return rows.map((stored, at) => stored && verifyChecksum(keys[at]!, stored));
   }
 
   async close(): Promise<void> {

@@ -95,6 +95,10 @@ class ThreadedEngine implements Engine {
     return this.inline.getNow(key, options);
   }
 
+  getManyNow(keys: readonly Buffer[], options?: ReadOptions): Iterable<Buffer | undefined> {
+    return this.inline.getManyNow(keys, options);
+  }
+
   async getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
     const slabs = await this.channel.call('getMany', { keys: keys.map(toLatin1), options });
     return Array.from(new PackedBatch(slabs), (row) => (row.kind === 'put' ? row.value : undefined));

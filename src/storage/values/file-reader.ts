@@ -8,7 +8,7 @@ import { Slicer } from '../../util/bytes.js';
 import { Queue } from '../../util/queue.js';
 import { toReadError } from '../corruption.js';
 import type { Files, ReadFile } from '../files.js';
-import { Block, valueFilePath } from './block.js';
+import { valueFilePath } from './block.js';
 import type { ValuePointer } from './tree-rows.js';
 
 const CONCURRENT_READS_MAX = 8;
@@ -16,7 +16,10 @@ const MERGED_BYTES_MAX = 512 * 1024;
 const MERGED_GAP_BYTES_MAX = 32 * 1024;
 /** With the default file size, this covers 128 GiB. In a larger log, some reads have to open their file. */
 const OPEN_FILES_MAX = 2048;
-export const SCRATCH_BYTES = 32 * 1024;
+/** The most that one synchronous read returns. */
+export const INLINE_BYTES_MAX = 32 * 1024;
+/** Holds the results of the latest synchronous reads. */
+const scratch = new Slicer(Buffer.allocUnsafeSlow(16 * INLINE_BYTES_MAX));
 
 interface OpenFile {
   readonly opening: Promise<ReadFile>;
@@ -41,7 +44,6 @@ export class ValueFileReader {
   /** The last read in `waiting`, whose range may still grow. */
   private last: { readonly range: Range; readonly bytes: Promise<Buffer> } | undefined;
   private inFlight = 0;
-  private scratch: Slicer | undefined;
 
   constructor(private readonly files: Files) {}
 
@@ -83,23 +85,30 @@ export class ValueFileReader {
   }
 
   /**
-   * Reads a block synchronously into a buffer that the next call overwrites. Returns undefined if the block is too
-   * large or its file is not open yet, unless `mayBeSlow` is set.
+   * Reads blocks synchronously into a buffer that the next call overwrites. Stops at a block that is too large or whose
+   * file is not open yet, unless `mayBeSlow` is set.
    */
-  readBlockNow(pointer: ValuePointer, mayBeSlow = false): Block | undefined {
-    const { file, offset, blockBytes } = pointer;
-    let bytes = this.readNow(file, offset, blockBytes);
-    if (bytes === undefined && mayBeSlow)
-      bytes = this.files.readNow?.(valueFilePath(file), offset, blockBytes);
-    return bytes && new Block(bytes, pointer);
+  readBlocksNow(pointers: readonly ValuePointer[], mayBeSlow = false): readonly Buffer[] {
+    const blocks: Buffer[] = [];
+    let used = 0;
+    for (const { file, offset, blockBytes } of pointers) {
+      let bytes = this.readNow(file, offset, blockBytes, used);
+      if (mayBeSlow) bytes ??= this.files.readNow?.(valueFilePath(file), offset, blockBytes);
+      if (bytes === undefined) break;
+      blocks.push(bytes);
+      used += blockBytes;
+    }
+    return blocks;
   }
 
-  /** Like `readBlockNow`, for any range of up to `SCRATCH_BYTES`. */
-  readNow(file: number, offset: number, length: number): Buffer | undefined {
+  /** Like `readBlocksNow`, for any one range. The first `keptBytes` of the buffer are not overwritten. */
+  readNow(file: number, offset: number, length: number, keptBytes = 0): Buffer | undefined {
     const { handle } = this.open.get(file) ?? this.openFile(file);
-    if (handle === undefined || length > SCRATCH_BYTES) return undefined;
-    this.scratch ??= new Slicer(Buffer.allocUnsafeSlow(SCRATCH_BYTES));
-    return this.scratch.slice(0, handle.readNow(offset, length, this.scratch.bytes));
+    if (handle === undefined || length > Math.min(INLINE_BYTES_MAX, scratch.bytes.length - keptBytes))
+      return undefined;
+    const bytes = scratch.slice(keptBytes, length);
+    const filled = handle.readNow(offset, length, bytes);
+    return filled === length ? bytes : bytes.subarray(0, filled);
   }
 
   /** Closes a file, and resolves when no earlier call to `read` can still need it. */

@@ -2,29 +2,49 @@
  * The synchronous read path: one lookup in the tree, and one read of the block that it points to. It only reads, and
  * leaves every failure to the asynchronous path, so it can run in another thread than the rest of the engine.
  */
+
 import { type Engine, type InlineRead, NOT_READY, type ReadOptions } from '../engine/engine.js';
-import { getNow } from '../engine/rows.js';
+import { getManyNow } from '../engine/rows.js';
+import { Block } from './block.js';
 import type { ValueFileReader } from './file-reader.js';
 import type { RowLayout } from './options.js';
-import { inlinePart, isMarked, parsePointer } from './tree-rows.js';
+import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
 
 export class InlineReader {
   constructor(
     private readonly layout: RowLayout,
-    private readonly tree: Pick<Engine, 'getNow'>,
+    private readonly tree: Pick<Engine, 'getNow' | 'getManyNow'>,
     private readonly files: ValueFileReader,
   ) {}
 
   getNow(key: Buffer, options?: ReadOptions): InlineRead {
-    const stored = getNow(this.tree, key);
-    if (stored === undefined || stored === NOT_READY) return stored;
-    if (!isMarked(stored) || !this.layout.isSeparable(key)) return stored;
-    const pointer = parsePointer(stored);
-    if (pointer === undefined || isHeadEnough(this.layout, stored, options)) return inlinePart(stored);
-    const block = this.files.readBlockNow(pointer, options?.mayBeSlow);
-    if (block === undefined) return NOT_READY;
-    return options?.mayBorrow ? block.borrowValue(key, pointer) : block.value(key, pointer);
+    for (const value of this.getManyNow([key], options)) return value && Buffer.from(value);
+    return NOT_READY;
   }
+
+  /** Works in stages (docs/internals/decisions.md): all lookups, all reads of the log, and then all decoding. */
+  *getManyNow(keys: readonly Buffer[], options?: ReadOptions): Iterable<Buffer | undefined> {
+    const rows: (Buffer | ValuePointer | undefined)[] = [];
+    for (const stored of getManyNow(this.tree, keys))
+      rows.push(stored && this.valueOrPointer(keys[rows.length]!, stored, options));
+    const blocks = this.files.readBlocksNow(rows.filter(isPointer), options?.mayBeSlow);
+    for (let at = 0, block = 0; at < rows.length; at++) {
+      const row = rows[at];
+      if (!isPointer(row)) yield row;
+      else if (block < blocks.length) yield new Block(blocks[block++]!, row).borrowValue(keys[at]!, row);
+      else return;
+    }
+  }
+
+  private valueOrPointer(key: Buffer, stored: Buffer, options?: ReadOptions): Buffer | ValuePointer {
+    if (!isMarked(stored) || !this.layout.isSeparable(key)) return stored;
+    const pointer = isHeadEnough(this.layout, stored, options) ? undefined : parsePointer(stored);
+    return pointer ?? inlinePart(stored);
+  }
+}
+
+function isPointer(row: Buffer | ValuePointer | undefined): row is ValuePointer {
+  return row !== undefined && !Buffer.isBuffer(row);
 }
 
 /** Returns true if the read needs no more than the head that is stored with the pointer. */

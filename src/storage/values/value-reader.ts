@@ -9,7 +9,7 @@ import { CorruptionError, catchCorruption } from '../corruption.js';
 import type { Engine, EngineIterator, EngineRange, EngineRow, ReadOptions } from '../engine/engine.js';
 import { rangeAfter } from '../engine/rows.js';
 import { Block, valueFilePath } from './block.js';
-import { SCRATCH_BYTES } from './file-reader.js';
+import { INLINE_BYTES_MAX } from './file-reader.js';
 import { isHeadEnough } from './inline-reader.js';
 import type { ValueLogDeps } from './options.js';
 import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
@@ -196,7 +196,7 @@ function adjacentRuns(reads: ReadonlyMap<number, BlockRead>): BlockRead[][] {
     const read = reads.get(id)!;
     const isAdjacent = id === end;
     end = id + read[0]!.pointer.blockBytes;
-    if (isAdjacent && end - start <= SCRATCH_BYTES) runs.at(-1)!.push(read);
+    if (isAdjacent && end - start <= INLINE_BYTES_MAX) runs.at(-1)!.push(read);
     else {
       runs.push([read]);
       start = id;

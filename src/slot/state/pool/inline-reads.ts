@@ -17,6 +17,8 @@ import type { Env } from '../../../runtime/env.js';
 export const INLINE_KEYS_MAX = 64;
 /** The same for the pages of one attempt, which may be much larger. */
 export const INLINE_PAGES_MAX = 24;
+/** Larger batches are hardly faster, and would block for longer if their data is no longer cached. */
+const BATCH_ROWS_MAX = 16;
 const DEBT_MS_MAX = 5;
 /** The share of time that may be spent waiting for the disk. */
 const WAITING_SHARE = 0.05;
@@ -26,6 +28,8 @@ const CACHED_EXCESS_MS_MAX = 0.25;
 const DISK_SAMPLE_MS = 2;
 
 export class InlineReads {
+  /** How many rows may be read between `begin` and `end`. It doubles while reads are fast. */
+  batchRows = 1;
   private debtMs = 0;
   private updatedAtMs = 0;
   private disk = { reads: -1, isActive: true, sampledAtMs: Number.NEGATIVE_INFINITY };
@@ -46,9 +50,9 @@ export class InlineReads {
     return this.debtMs < DEBT_MS_MAX ? nowMs : undefined;
   }
 
-  end(env: Pick<Env, 'monotonicMs' | 'diskReads'>, startedMs: number): void {
+  end(env: Pick<Env, 'monotonicMs' | 'diskReads'>, startedMs: number, rows = 1): void {
     const nowMs = env.monotonicMs();
-    let excessMs = nowMs - startedMs - this.settings.inlineReadMicros! / 1000;
+    let excessMs = nowMs - startedMs - (rows * this.settings.inlineReadMicros!) / 1000;
     if (excessMs > 0 && env.diskReads !== undefined) {
       const isVerySlow = excessMs > CACHED_EXCESS_MS_MAX;
       if (isVerySlow || nowMs - this.disk.sampledAtMs >= DISK_SAMPLE_MS) {
@@ -58,5 +62,6 @@ export class InlineReads {
       if (!this.disk.isActive) excessMs = isVerySlow ? CACHED_EXCESS_MS_MAX : 0;
     }
     this.debtMs = Math.max(0, this.debtMs + excessMs);
+    this.batchRows = excessMs > 0 ? 1 : Math.min(BATCH_ROWS_MAX, 2 * this.batchRows);
   }
 }

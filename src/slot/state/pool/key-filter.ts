@@ -17,7 +17,9 @@ const BITS_PER_KEY = 20;
 /** A stage that has no room for a successor is filled further, to about 1% of false positives. */
 const BITS_PER_KEY_MIN = 10;
 const FIRST_STAGE_BYTES = 32 * 1024;
-const GROWTH = 3;
+const GROWTH = 4;
+/** Three stages fill the allowed size. More would slow down every lookup. */
+const FIRST_STAGE_SHARE = 1 / (1 + GROWTH + GROWTH ** 2);
 
 export class KeyFilter {
   private readonly stages: Int32Array[] = [];
@@ -34,9 +36,8 @@ export class KeyFilter {
     this.room--;
     const stage = this.stages.at(-1)!;
     const block = blockOf(stage, hashes[0]!);
-    const halves = [hashes[1]!, mix(hashes[1]!)];
-    for (let word = 0; word < BLOCK_WORDS; word++)
-      stage[block + word]! |= 1 << (halves[word >> 2]! >> (8 * word));
+    setBits(stage, block, hashes[1]!);
+    setBits(stage, block + BLOCK_WORDS / 2, mix(hashes[1]!));
     return true;
   }
 
@@ -59,7 +60,8 @@ export class KeyFilter {
 
   private grow(bytesMax: number): boolean {
     const lastBytes = this.stages.at(-1)?.byteLength ?? 0;
-    const bytes = Math.min(Math.max(FIRST_STAGE_BYTES, GROWTH * lastBytes), bytesMax - this.bytes);
+    const wantedBytes = Math.max(FIRST_STAGE_BYTES, FIRST_STAGE_SHARE * bytesMax, GROWTH * lastBytes);
+    const bytes = Math.min(wantedBytes, bytesMax - this.bytes);
     if (bytes < Math.max(BLOCK_BYTES, lastBytes / 2)) {
       if (this.isOverfilled || lastBytes === 0) return false;
       this.isOverfilled = true;
@@ -77,6 +79,10 @@ export class KeyFilter {
 
 function blockOf(stage: Int32Array, hash: number): number {
   return ((hash >>> 1) * 2 ** -31 * stage.length) & -BLOCK_WORDS;
+}
+
+function setBits(stage: Int32Array, at: number, bits: number): void {
+  for (let word = 0; word < BLOCK_WORDS / 2; word++) stage[at + word]! |= 1 << (bits >> (8 * word));
 }
 
 /** Tests one bit in each of four words. Each byte of `bits` selects one, because a shift uses its count modulo 32. */

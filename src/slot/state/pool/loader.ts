@@ -21,12 +21,13 @@ import { isCorruption } from '../../../storage/corruption.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
 import { ChurnMap } from '../../../util/churn-map.js';
 import { sumOf } from '../../../util/lists.js';
-import { toKeyName } from '../../model/key-encoding.js';
+import { fromKeyName, toKeyName } from '../../model/key-encoding.js';
 import { announceAndWait, stallMsOfRead } from '../../model/long-running-commands.js';
 import type { PageNeed } from '../../model/txn.js';
 import { type LoadProgress, loadScanRange, type ReadonlyLoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
 import { bufferBytes } from './cached-record.js';
+import { ExpectedReads } from './expected-reads.js';
 import { INLINE_KEYS_MAX, INLINE_PAGES_MAX } from './inline-reads.js';
 import { PageMap } from './page-map.js';
 import type { PageId } from './page-pool.js';
@@ -77,6 +78,7 @@ interface Fault {
 }
 
 export class Loader implements InlinePageLoader {
+  readonly expectedReads = new ExpectedReads();
   private readonly pins = new Pins();
   /** The command of each owner that has pinned pages. */
   private readonly commands = new ChurnMap<object, Restarts>();
@@ -170,6 +172,7 @@ export class Loader implements InlinePageLoader {
   missingRecords(keys: readonly Buffer[], headOnly = false): PageNeed[] | undefined {
     const { stats } = this.deps.shared;
     const { recordsLoadedInline } = stats;
+    this.expectedReads.onRead();
     const needs = this.findMissing(keys, headOnly);
     stats.keysFaulted += stats.recordsLoadedInline - recordsLoadedInline;
     if (needs === undefined || needs.length === keys.length) return needs;
@@ -192,19 +195,23 @@ export class Loader implements InlinePageLoader {
   }
 
   private findMissing(keys: readonly Buffer[], headOnly: boolean, owner?: object): PageNeed[] | undefined {
-    let needs: PageNeed[] | undefined;
-    let inlineKeys = 0;
+    let missing: string[] | undefined;
     for (const key of keys) {
       const name = toKeyName(key);
-      const isAvailable =
-        this.isCached(name, headOnly) ||
-        (needs === undefined && inlineKeys++ < INLINE_KEYS_MAX && this.loadInline(key, name, headOnly));
-      if (!isAvailable) {
-        needs ??= [];
-        needs.push({ kind: 'record', key, headOnly });
-      } else if (owner !== undefined && this.needsPin(name)) this.pins.pin(owner, name);
+      if (this.isCached(name, headOnly)) this.pinIfNeeded(owner, name);
+      else if (missing === undefined) missing = [name];
+      else missing.push(name);
     }
-    return needs;
+    if (missing === undefined) return undefined;
+    const names = missing.length === 1 ? missing : [...new Set(missing)];
+    const loaded = this.loadInline(names, headOnly, owner === undefined && !headOnly);
+    for (let at = 0; at < loaded; at++) this.pinIfNeeded(owner, names[at]!);
+    if (loaded === names.length) return undefined;
+    return names.slice(loaded).map((name) => ({ kind: 'record', key: fromKeyName(name), headOnly }));
+  }
+
+  private pinIfNeeded(owner: object | undefined, name: string): void {
+    if (owner !== undefined && this.needsPin(name)) this.pins.pin(owner, name);
   }
 
   /**
@@ -231,40 +238,56 @@ export class Loader implements InlinePageLoader {
     return inlineReads.isEnabled && !isLoopBudgetSpent(env) ? inlineReads.begin(env) : undefined;
   }
 
-  private loadInline(key: Buffer, name: string, headOnly: boolean): boolean {
-    const startedMs = this.beginInlineRead();
-    if (startedMs === undefined) return false;
-    const isLoaded = this.loadRecordNow(key, name, headOnly);
-    this.deps.shared.pool.inlineReads.end(this.deps.env, startedMs);
-    return isLoaded;
+  /** Loads the records in order, for as long as inline reads are allowed, and returns their number. */
+  private loadInline(names: readonly string[], headOnly: boolean, addsExpected: boolean): number {
+    const { inlineReads } = this.deps.shared.pool;
+    const count = Math.min(names.length, INLINE_KEYS_MAX);
+    let loaded = 0;
+    while (loaded < count) {
+      const startedMs = this.beginInlineRead();
+      if (startedMs === undefined) break;
+      const batch = names.slice(loaded, Math.min(count, loaded + inlineReads.batchRows));
+      if (addsExpected) this.expectedReads.fill(batch, inlineReads.batchRows, (name) => !this.isCached(name));
+      const ready = this.loadRecordsNow(batch, headOnly);
+      inlineReads.end(this.deps.env, startedMs, batch.length);
+      loaded += ready;
+      if (ready < batch.length) {
+        // The rows after a large or corrupt one were looked up in vain.
+        inlineReads.batchRows = 1;
+        break;
+      }
+    }
+    return Math.min(loaded, count);
   }
 
-  loadRecordInline(key: Buffer, name: string, restarts: Restarts): void {
+  loadRecordInline(name: string, restarts: Restarts): void {
     const { env, shared } = this.deps;
     const startedMs = env.loopIterationMs();
     if (!shared.pool.inlineReads.isEnabled || !this.isRunning(restarts) || !restarts.hasTime(startedMs))
       return;
-    if (this.loadRecordNow(key, name, false)) this.pins.pin(restarts.owner, name);
+    if (this.loadRecordsNow([name], false) > 0) this.pins.pin(restarts.owner, name);
     restarts.readMs += env.loopIterationMs() - startedMs;
   }
 
-  private loadRecordNow(key: Buffer, name: string, headOnly: boolean): boolean {
+  private loadRecordsNow(names: readonly string[], headOnly: boolean): number {
+    let count = 0;
     try {
-      if (!this.state.loadNow(key, name, headOnly)) return false;
+      count = this.state.loadNow(names, headOnly);
     } catch {
       // The asynchronous read runs into the same error, and handles it.
-      return false;
     }
     const { stats } = this.deps.shared;
-    stats.recordsLoaded++;
-    stats.recordsLoadedInline++;
-    this.trimLater();
-    return true;
+    stats.recordsLoaded += count;
+    stats.recordsLoadedInline += count;
+    this.trimLater(count);
+    return count;
   }
 
   /** Data that was read inline may be unpinned, so nothing may be evicted before the command has run. */
-  trimLater(): void {
-    if (this.isTrimDeferred || ++this.inlineLoads % INLINE_LOADS_PER_TRIM !== 0) return;
+  trimLater(loads = 1): void {
+    this.inlineLoads += loads;
+    if (this.isTrimDeferred || this.inlineLoads < INLINE_LOADS_PER_TRIM) return;
+    this.inlineLoads = 0;
     this.isTrimDeferred = true;
     this.deps.env.defer(() => {
       this.isTrimDeferred = false;

@@ -52,7 +52,7 @@ export interface InlinePageLoader {
    */
   loadPagesInline(pages: readonly PageId[], misses: number, restarts: Restarts | undefined): number;
   /** Reads a record synchronously, if the attempt has time left. */
-  loadRecordInline(key: Buffer, name: string, restarts: Restarts): void;
+  loadRecordInline(name: string, restarts: Restarts): void;
 }
 
 interface CachedState {
