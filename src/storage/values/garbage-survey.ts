@@ -28,7 +28,10 @@ import type { ValueWriter } from './value-writer.js';
 
 /** A step that finds garbage has to wait for the checkpoint in progress, so steps are not much smaller than this. */
 const SAMPLES_PER_STEP = 256;
-/** One sample is checked for each this many rows written, which limits the survey to 3% more lookups. */
+/**
+ * One sample is checked for each this many rows written, which limits the survey to 3% more lookups. Bulk rows do not
+ * count, because so many lookups would make LevelDB compact each new table file at once.
+ */
 const ROWS_PER_CHECK = 32;
 /** Large values are few, so each new sample also earns this many checks. */
 const CHECKS_PER_NEW_SAMPLE = 8;
@@ -87,8 +90,10 @@ export class GarbageSurvey {
   }
 
   private get checksEarned(): number {
-    const { rows, logBytes } = this.writer.written;
-    return rows / ROWS_PER_CHECK + (logBytes / this.settings.sampleBytes) * CHECKS_PER_NEW_SAMPLE;
+    const { rows, bulkRows, logBytes } = this.writer.written;
+    return (
+      (rows - bulkRows) / ROWS_PER_CHECK + (logBytes / this.settings.sampleBytes) * CHECKS_PER_NEW_SAMPLE
+    );
   }
 
   /** Makes the next step start a new cycle. */

@@ -40,6 +40,8 @@ export class SeparatedBatch {
   private blockValueBytes = 0;
   /** The number of rows that the caller has added. */
   rowCount = 0;
+  /** The number of those whose values go to the log. */
+  loggedRowCount = 0;
   /** True if any of them is large enough for the log. */
   hasLargeValues = false;
 
@@ -61,6 +63,7 @@ export class SeparatedBatch {
     // A value that fills a block shares it with no other, so that neither pays for reading or losing the other.
     if (value.length >= blockBytes) this.closeBlock();
     this.pending.push({ key, value, position: this.encoder.add(key, value) });
+    this.loggedRowCount++;
     this.blockValueBytes += value.length;
     if (++this.blockRows === BLOCK_ROWS_MAX || this.blockValueBytes >= blockBytes) this.closeBlock();
   }

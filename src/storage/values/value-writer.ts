@@ -26,10 +26,12 @@ import type { ValueFiles } from './value-files.js';
 /** The event loop runs after this many rows or bytes have been encoded, which takes about a millisecond. */
 const SLICE_ROWS = 256;
 const SLICE_BYTES = 128 * 1024;
+/** The rows that a batch writes to the log beyond this number are *bulk rows*. */
+const BULK_ROWS_MIN = 1024;
 
 export class ValueWriter {
   /** The number of rows and of log bytes written since the engine was opened. */
-  readonly written = { rows: 0, logBytes: 0 };
+  readonly written = { rows: 0, bulkRows: 0, logBytes: 0 };
   /** Incremented each time a batch has been written to the tree. */
   version = 0;
   private unsampledBytes = 0;
@@ -71,6 +73,7 @@ export class ValueWriter {
     const rows = logged ?? (await this.keepValuesInTree(batch));
     await this.writeTree(rows, options);
     this.written.rows += rows.rowCount;
+    this.written.bulkRows += Math.max(0, rows.loggedRowCount - BULK_ROWS_MIN);
   }
 
   /**
