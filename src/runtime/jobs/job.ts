@@ -20,6 +20,7 @@ export const JOB_WEIGHTS = {
   'file-deletion': 2,
   compaction: 2,
   'access-history': 2,
+  'key-filter': 2,
   measurement: 1,
   scrub: 1,
   verify: 1,

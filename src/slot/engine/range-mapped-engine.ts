@@ -45,13 +45,13 @@ import {
 } from '../../storage/engine/read-view.js';
 import { getManyNow, getNow, rangesOverlap, readAllRows } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
-import { ByteReader, ByteWriter, toLatin1 } from '../../util/bytes.js';
+import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import {
+  nameOfRecordKey,
   nodeAreaRange,
   nodeKey,
   parseExpiryKey,
   parseNodeKey,
-  parseRecordKey,
   positionKey,
 } from '../model/key-encoding.js';
 import { generationOfPageKey, PAGE_AREA, parseReclaimKey } from '../model/page-keys.js';
@@ -268,7 +268,7 @@ function isMappingKey(key: Buffer): boolean {
  */
 export function positionOfRow(row: Buffer, byName: boolean): Position | undefined {
   const area = row.readUInt16BE(4);
-  if (area < PAGE_AREA) return byName ? toLatin1(parseRecordKey(row).key) : area;
+  if (area < PAGE_AREA) return byName ? nameOfRecordKey(row) : area;
   if (area < EXPIRY_AREA) return byName ? generationOfPageKey(row).originPosition : area - PAGE_AREA;
   if (area === EXPIRY_AREA) return positionOfKey(parseExpiryKey(row).key, byName);
   if (area === POSTING_AREA) return positionOfKey(userKeyOfPosting(row), byName);

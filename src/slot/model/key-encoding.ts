@@ -138,6 +138,11 @@ export function rowName(key: Buffer, isByRange: boolean): Buffer {
   return keyWithoutState(recordKey(0, keyHashesOf(key, isByRange), key));
 }
 
+/** Returns the name of the user key in a record's engine key. */
+export function nameOfRecordKey(bytes: Buffer): string {
+  return bytes.toString('latin1', 10, bytes.length - 2).replaceAll('\x00\xff', '\x00');
+}
+
 /** Extracts the user key and its hashes from a record's engine key. */
 export function parseRecordKey(bytes: Buffer): { readonly key: Buffer; readonly hashes: KeyHashes } {
   const hashes = { hash14: bytes.readUInt16BE(4), hash32: bytes.readUInt32BE(6) };

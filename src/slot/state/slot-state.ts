@@ -267,6 +267,7 @@ export class SlotState {
       this.pages.retire(paged.generation, lastPageOf(paged), paged.bytes);
     const cached = this.write(name, record, previous);
     this.keys += (record === undefined ? 0 : 1) - (previous?.record === undefined ? 0 : 1);
+    if (previous?.record === undefined) this.cachedRecords.addToNextFilter(name);
     this.longestLived.onKeyChanged(cached.name, record);
     const dueMs = nextExpiryOf(record);
     if (dueMs !== undefined) {

@@ -28,6 +28,14 @@ export class KeyFilter {
   private isOverfilled = false;
   bytes = 0;
 
+  /** Returns a filter with room for more than these keys, or undefined if it would soon exceed `bytesMax`. */
+  static forKeys(keys: number, bytesMax: number): KeyFilter | undefined {
+    if (BLOCK_BYTES + (keys * (BITS_PER_KEY_MIN + 1)) / 8 > bytesMax) return undefined;
+    const filter = new KeyFilter();
+    filter.addStage(Math.min(bytesMax, BLOCK_BYTES + (2 * keys * BITS_PER_KEY) / 8));
+    return filter;
+  }
+
   /** Returns false, without adding the key, if the filter would have to grow beyond `bytesMax`. `isNew` saves a lookup. */
   add(name: string, bytesMax: number, isNew = false): boolean {
     const hashes = hashName(name);
@@ -68,12 +76,16 @@ export class KeyFilter {
       this.room = Math.floor((8 * lastBytes) / BITS_PER_KEY_MIN - (8 * lastBytes) / BITS_PER_KEY);
       return true;
     }
+    this.addStage(bytes);
+    return true;
+  }
+
+  private addStage(bytes: number): void {
     this.isOverfilled = false;
     const stage = new Int32Array(Math.floor(bytes / BLOCK_BYTES) * BLOCK_WORDS);
     this.stages.push(stage);
     this.bytes += stage.byteLength;
     this.room = Math.floor((8 * stage.byteLength) / BITS_PER_KEY);
-    return true;
   }
 }
 

@@ -28,6 +28,7 @@ import { type LoadProgress, loadScanRange, type ReadonlyLoadProgress } from '../
 import type { SlotState } from '../slot-state.js';
 import { bufferBytes } from './cached-record.js';
 import { ExpectedReads } from './expected-reads.js';
+import { FilterBuilder } from './filter-builder.js';
 import { INLINE_KEYS_MAX, INLINE_PAGES_MAX } from './inline-reads.js';
 import { PageMap } from './page-map.js';
 import type { PageId } from './page-pool.js';
@@ -109,6 +110,7 @@ export class Loader implements InlinePageLoader {
    */
   private longRead: Promise<void> = Promise.resolve();
   private readonly member: PoolMember;
+  private readonly filterBuilder: FilterBuilder;
 
   constructor(
     private readonly deps: LoaderDeps,
@@ -117,6 +119,7 @@ export class Loader implements InlinePageLoader {
     this.member = deps.shared.pool.join(() => deps.env.defer(() => this.trim()));
     state.cachedRecords.policy = this.member;
     state.inlineLoader = this;
+    this.filterBuilder = new FilterBuilder(deps.env, state);
     const recordLoads = (headOnly: boolean): RecordLoads =>
       new RecordLoads((keys, names) => {
         deps.shared.stats.recordsLoaded += keys.length;
@@ -129,6 +132,7 @@ export class Loader implements InlinePageLoader {
   /** Releases the slot's share of the buffer pool. */
   close(): void {
     for (const [owner] of [...this.commands]) this.unpinPages(owner);
+    this.filterBuilder.close();
     this.member.leave();
   }
 
@@ -438,6 +442,7 @@ export class Loader implements InlinePageLoader {
 
   trim(): void {
     const { cachedRecords } = this.state;
+    this.filterBuilder.startIfDue();
     if (cachedRecords.hasTransientsToDrop)
       this.deps.shared.stats.recordsEvicted += cachedRecords.dropTransients((name) => this.pins.has(name));
     const { cleanBytes } = this;

@@ -6,7 +6,7 @@
  *
  * Invariant: while there is a `filter`, it contains every existing key that is not cached. It also matches every
  * transient record, which would not have been loaded otherwise. A state that starts empty has a filter, until it
- * outgrows its share of the pool.
+ * outgrows its share of the pool. Any other state gets one from `slot/state/pool/filter-builder.ts`.
  */
 
 import { type CachedRecord, cachedBytes } from './cached-record.js';
@@ -31,6 +31,10 @@ export class RecordCache {
   private transients: CachedRecord[] = [];
   private dropTransientsAt = TRANSIENT_GROUP;
   private filter: KeyFilter | undefined;
+  /** The filter that is being built. It gets every key that is created in the meantime. */
+  nextFilter: KeyFilter | undefined;
+  /** The number of loads that a filter would have saved. */
+  futileLoads = 0;
   /** The size of the records, without the filter. */
   recordBytes = 0;
 
@@ -39,7 +43,7 @@ export class RecordCache {
   }
 
   get bytes(): number {
-    return this.recordBytes + (this.filter?.bytes ?? 0);
+    return this.recordBytes + ((this.filter ?? this.nextFilter)?.bytes ?? 0);
   }
 
   get size(): number {
@@ -97,6 +101,7 @@ export class RecordCache {
   /** Like `put`, for a record that can be loaded again. It is transient unless it is admitted. */
   putLoaded(cached: CachedRecord, previous: CachedRecord | undefined): void {
     this.put(cached, previous);
+    if (cached.record === undefined && this.filter === undefined) this.futileLoads++;
     cached.isTransient = !this.admits(cached.name, previous);
     if (cached.isTransient) this.transients.push(cached);
   }
@@ -158,6 +163,17 @@ export class RecordCache {
     if (this.filter?.add(name, this.policy.filterBytesMax, isNew) === false) this.filter = undefined;
   }
 
+  addToNextFilter(name: string): void {
+    if (this.nextFilter?.add(name, this.policy.filterBytesMax) === false) this.nextFilter = undefined;
+  }
+
+  /** Starts to use `nextFilter`, which must contain every existing key. */
+  switchFilter(): void {
+    for (const { name } of this.transients) this.addToNextFilter(name);
+    this.filter = this.nextFilter;
+    this.nextFilter = undefined;
+  }
+
   /** Drops the filter if the slot's share of the pool has become too small for it. */
   shrinkFilter(): void {
     if (this.filter !== undefined && this.filter.bytes > 2 * this.policy.filterBytesMax)
@@ -170,6 +186,8 @@ export class RecordCache {
     this.transients = [];
     this.dropTransientsAt = TRANSIENT_GROUP;
     this.recordBytes = 0;
+    this.futileLoads = 0;
+    this.nextFilter = undefined;
     this.filter = isEmptyState ? new KeyFilter() : undefined;
   }
 }

@@ -7,7 +7,7 @@
  * (`slot/state/scan/cursors.ts`), and a sample of recently written keys for choosing a split key
  * (`node/splits/split-key.ts`).
  */
-import { type KeyHashes, keyHashesOf, parseRecordKey, toKeyName } from '../../model/key-encoding.js';
+import { type KeyHashes, keyHashesOf, nameOfRecordKey } from '../../model/key-encoding.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, type Interval, isWithin } from '../../model/position.js';
 import type { ScanPosition } from '../../model/txn.js';
 import { ScanCursors } from '../scan/cursors.js';
@@ -51,7 +51,7 @@ export class RecordOrder {
 
   /** Returns the position of the record with this engine key. */
   positionOfRow(row: Buffer): ScanPosition {
-    return this.isByRange ? toKeyName(parseRecordKey(row).key) : row.readUIntBE(4, 6);
+    return this.isByRange ? nameOfRecordKey(row) : row.readUIntBE(4, 6);
   }
 
   /** Creates the cache entry for a key. `previous` is the key's previous cache entry. */

@@ -3,7 +3,7 @@
  * It bypasses the buffer pool, and does not read large strings or hashes from the value log.
  */
 
-import { parseRecordKey, toKeyName } from '../../model/key-encoding.js';
+import { nameOfRecordKey } from '../../model/key-encoding.js';
 import type { ScanPosition } from '../../model/txn.js';
 import type { RowReader } from '../buffer/merged-cursor.js';
 import { RECORDS } from '../buffer/row-kinds.js';
@@ -33,7 +33,7 @@ export function sweepKeys(
   const reader: RowReader<CachedRecord, SweptKey & { readonly position: ScanPosition }> = {
     kind: RECORDS,
     stored: (row, value, valueBytes = value.length) => {
-      const name = toKeyName(parseRecordKey(row).key);
+      const name = nameOfRecordKey(row);
       const bytes = headRulesOutPages(value)
         ? storedKeySize(name, valueBytes)
         : keySize(name, decodeRecord(value));
