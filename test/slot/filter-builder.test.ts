@@ -62,6 +62,20 @@ for (const seed of [1, 2, 3])
     await harness.readInGroups([...names, ...later], 100);
   });
 
+test('keys that were deleted during the scan can be created again before the next checkpoint', async () => {
+  const { harness, resume, isBuilding } = await withoutFilter();
+  const deleted = OLD.slice(1000, 1400);
+  await harness.run(
+    'write',
+    'pipelined',
+    deleted.map((name) => `del ${name}`),
+  );
+  while (isBuilding()) await resume();
+  assert.ok(harness.member.slot.state.buffer.active.packed.size > 0);
+  await harness.insert(deleted);
+  await harness.readInGroups(OLD, 100);
+});
+
 test('clearing the slot ends the scan, and leaves the filter of the empty slot', async () => {
   const { harness, resume, isBuilding } = await withoutFilter();
   await resume();

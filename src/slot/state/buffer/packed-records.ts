@@ -86,13 +86,16 @@ export class PackedRecords implements RowTable<number> {
     return this.rows.size;
   }
 
-  /** Adds the row of a key that has none yet. An undefined value is a deletion. */
+  /** Adds the row of a key that has none yet, or only a deletion, which a rebuilt key filter hides. An undefined value is a deletion. */
   add(key: Buffer, value: Buffer | undefined): void {
     const { slabs } = this.kind;
     const offset = slabs.addRow(key, value);
     this.bytes += ROW_OVERHEAD_BYTES + COPIES * packedBytes(key, value);
     const replaced = this.rows.put((slabs.all.length - 1) * ADDRESS_SCALE + offset);
-    invariant(replaced === undefined, 'a key was packed twice into one layer');
+    invariant(
+      replaced === undefined || this.kind.isDeleted(replaced),
+      'a key was packed twice into one layer',
+    );
   }
 
   /** Returns the address of the row with this engine key. */

@@ -13,7 +13,7 @@ import type { SlotState } from '../slot-state.js';
 import type { CachedRecord } from './cached-record.js';
 import { KeyFilter } from './key-filter.js';
 
-/** The scan starts after this many futile loads, plus a share of the slot's keys. */
+/** The scan starts after this many futile loads, plus a share of the slot's keys. Each failure doubles that. */
 const START = { loads: 32, share: 1 / 64 };
 /** Scanning this many keys costs about as much as one futile load. The job does not pause while it is further behind. */
 const KEYS_PER_FUTILE_LOAD = 4;
@@ -27,6 +27,7 @@ const NAMES: RowReader<CachedRecord, string> = {
 
 export class FilterBuilder {
   private job: Job | undefined;
+  private failures = 0;
   private isClosed = false;
 
   constructor(
@@ -36,7 +37,11 @@ export class FilterBuilder {
 
   startIfDue(): void {
     const { cachedRecords: cache, keys, options } = this.state;
-    if (cache.futileLoads < START.loads + START.share * keys || this.job !== undefined || this.isClosed)
+    if (
+      cache.futileLoads < (START.loads + START.share * keys) * 2 ** this.failures ||
+      this.job !== undefined ||
+      this.isClosed
+    )
       return;
     cache.futileLoads = 0;
     cache.nextFilter = KeyFilter.forKeys(keys, cache.policy.filterBytesMax);
@@ -52,7 +57,9 @@ export class FilterBuilder {
     void job
       .run(() => this.scan(job))
       // The slot works without a filter, and the scrub and the commands report unreadable rows.
-      .catch((error) => this.env.log.debug('failed to build a key filter', { why: String(error) }))
+      .catch((error) =>
+        this.env.log.debug('failed to build a key filter', { why: String(error), failures: ++this.failures }),
+      )
       .finally(() => {
         this.job = undefined;
         cache.nextFilter = undefined;

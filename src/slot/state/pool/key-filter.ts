@@ -17,9 +17,7 @@ const BITS_PER_KEY = 20;
 /** A stage that has no room for a successor is filled further, to about 1% of false positives. */
 const BITS_PER_KEY_MIN = 10;
 const FIRST_STAGE_BYTES = 32 * 1024;
-const GROWTH = 4;
-/** Three stages fill the allowed size. More would slow down every lookup. */
-const FIRST_STAGE_SHARE = 1 / (1 + GROWTH + GROWTH ** 2);
+const GROWTH = 3;
 
 export class KeyFilter {
   private readonly stages: Int32Array[] = [];
@@ -68,8 +66,7 @@ export class KeyFilter {
 
   private grow(bytesMax: number): boolean {
     const lastBytes = this.stages.at(-1)?.byteLength ?? 0;
-    const wantedBytes = Math.max(FIRST_STAGE_BYTES, FIRST_STAGE_SHARE * bytesMax, GROWTH * lastBytes);
-    const bytes = Math.min(wantedBytes, bytesMax - this.bytes);
+    const bytes = Math.min(Math.max(FIRST_STAGE_BYTES, GROWTH * lastBytes), bytesMax - this.bytes);
     if (bytes < Math.max(BLOCK_BYTES, lastBytes / 2)) {
       if (this.isOverfilled || lastBytes === 0) return false;
       this.isOverfilled = true;
