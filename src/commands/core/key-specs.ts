@@ -97,7 +97,7 @@ export class KeySpecs {
    * validation reports the error.
    */
   extract(args: Args): readonly Buffer[] {
-    if (this.singleKeyIndex !== 0) return [args[this.singleKeyIndex]!];
+    if (this.singleKeyIndex !== 0 && this.singleKeyIndex < args.length) return [args[this.singleKeyIndex]!];
     return this.positions(args).map(({ at }) => args[at]!);
   }
 

@@ -18,7 +18,7 @@ import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { isRead, isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
 import { error, type Reply } from '../../resp/reply.js';
 import type { CommandBatch } from '../../slot/model/request-body.js';
-import { expectedRangeOfSlot, isByRange } from '../../slot/model/table-layout.js';
+import { expectedRangeOfSlot, isByRange, slotOfKey } from '../../slot/model/table-layout.js';
 import { CROSS_SLOT, outcomeToReply } from '../routing/error-replies.js';
 import { scanRange } from '../routing/range-scan.js';
 import { type CommandSender, MOVED, type RouteOutcome } from '../routing/route.js';
@@ -81,13 +81,12 @@ export class SlotRequests implements CommandSender {
     )?.[0];
   }
 
-  /** Tells the local replica about a read of one value, before the read runs. */
+  /** Tells the local replica about a read of one value, before the read is validated and run. */
   expect(table: TableInfo, request: Request): void {
     const { spec } = request;
     if (!isRead(spec) || spec.isBlind !== undefined || request.keys.length !== 1) return;
-    const plan = planRequest(request, table);
-    if (plan.kind === 'one')
-      this.deps.router.local.expectRead?.(table.groups[plan.slot]!.groupId, request.keys[0]!);
+    const key = request.keys[0]!;
+    this.deps.router.local.expectRead?.(table.groups[slotOfKey(table, key)]!.groupId, key);
   }
 
   /**
