@@ -64,14 +64,12 @@ for (const seed of [1, 2, 3])
 
 test('keys that were deleted during the scan can be created again before the next checkpoint', async () => {
   const { harness, resume, isBuilding } = await withoutFilter();
-  const deleted = OLD.slice(1000, 1400);
-  await harness.run(
-    'write',
-    'pipelined',
-    deleted.map((name) => `del ${name}`),
-  );
+  const { cachedRecords, buffer } = harness.member.slot.state;
+  cachedRecords.policy.admits = () => false;
+  const deleted = OLD.slice(1000, 1100);
+  for (const name of deleted) await harness.run('write', 'pipelined', [`del ${name}`]);
   while (isBuilding()) await resume();
-  assert.ok(harness.member.slot.state.buffer.active.packed.size > 0);
+  assert.equal(buffer.active.packed.size, deleted.length);
   await harness.insert(deleted);
   await harness.readInGroups(OLD, 100);
 });

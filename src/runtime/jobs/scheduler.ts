@@ -105,8 +105,8 @@ export class JobScheduler {
     let [weights, urgencies, urgentShare] = [0, 0, URGENT_SHARE];
     for (const [otherKind, other] of this.queues) {
       if (otherKind !== kind) {
-        urgentShare = Math.max(urgentShare, URGENT_SHARE_OF_DEBT * shareOfDebt(other.debt));
         if (!other.isRunnable) continue;
+        urgentShare = Math.max(urgentShare, URGENT_SHARE_OF_DEBT * shareOfDebt(other.debt));
       }
       weights += JOB_WEIGHTS[otherKind];
       urgencies += other.urgency;

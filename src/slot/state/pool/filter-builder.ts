@@ -5,7 +5,7 @@
  * The scan is paid for by *futile loads*, those of keys that do not exist. A slot without them is never scanned.
  */
 import type { Env } from '../../../runtime/env.js';
-import type { Job } from '../../../runtime/jobs/job.js';
+import { debtForShare, type Job } from '../../../runtime/jobs/job.js';
 import { nameOfRecordKey, recordRangeEnd, recordRangeStart } from '../../model/key-encoding.js';
 import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
 import { RECORDS } from '../buffer/row-kinds.js';
@@ -13,10 +13,11 @@ import type { SlotState } from '../slot-state.js';
 import type { CachedRecord } from './cached-record.js';
 import { KeyFilter } from './key-filter.js';
 
-/** The scan starts after this many futile loads, plus a share of the slot's keys. Each failure doubles that. */
+/** The scan starts after this many futile loads, plus a share of the slot's keys. Each unfinished scan doubles that. */
 const START = { loads: 32, share: 1 / 64 };
-/** Scanning this many keys costs about as much as one futile load. The job does not pause while it is further behind. */
+/** Scanning this many keys costs about as much as one futile load. While the job is further behind, it is in debt. */
 const KEYS_PER_FUTILE_LOAD = 4;
+const DEBT = debtForShare(0.5);
 const STEP_KEYS = 999;
 
 const NAMES: RowReader<CachedRecord, string> = {
@@ -27,7 +28,7 @@ const NAMES: RowReader<CachedRecord, string> = {
 
 export class FilterBuilder {
   private job: Job | undefined;
-  private failures = 0;
+  private unfinishedScans = 0;
   private isClosed = false;
 
   constructor(
@@ -38,7 +39,7 @@ export class FilterBuilder {
   startIfDue(): void {
     const { cachedRecords: cache, keys, options } = this.state;
     if (
-      cache.futileLoads < (START.loads + START.share * keys) * 2 ** this.failures ||
+      cache.futileLoads < (START.loads + START.share * keys) * 2 ** this.unfinishedScans ||
       this.job !== undefined ||
       this.isClosed
     )
@@ -49,17 +50,16 @@ export class FilterBuilder {
     const job: Job = this.env.jobs.open({
       kind: 'key-filter',
       subject: `group ${options.groupId}`,
-      debt: () => Number(job.done + STEP_KEYS < KEYS_PER_FUTILE_LOAD * cache.futileLoads),
+      debt: () => (job.done + STEP_KEYS < KEYS_PER_FUTILE_LOAD * cache.futileLoads ? DEBT : 0),
       // Replacing the state discards the filter, and so does outgrowing its memory.
       isNeeded: () => cache.nextFilter !== undefined,
     });
     this.job = job;
+    this.unfinishedScans++;
     void job
       .run(() => this.scan(job))
       // The slot works without a filter, and the scrub and the commands report unreadable rows.
-      .catch((error) =>
-        this.env.log.debug('failed to build a key filter', { why: String(error), failures: ++this.failures }),
-      )
+      .catch((error) => this.env.log.debug('failed to build a key filter', { why: String(error) }))
       .finally(() => {
         this.job = undefined;
         cache.nextFilter = undefined;
@@ -85,8 +85,8 @@ export class FilterBuilder {
       await readMerged(state, NAMES, range, (names, next) => {
         for (const name of names) cache.addToNextFilter(name);
         job.progress(job.done + names.length, Math.max(state.keys, job.done + names.length));
-        if (next === undefined) cache.switchFilter();
-        else range.from = next;
+        if (next !== undefined) range.from = next;
+        else if (cache.switchFilter()) this.unfinishedScans = 0;
       });
   }
 }

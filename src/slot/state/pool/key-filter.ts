@@ -26,9 +26,9 @@ export class KeyFilter {
   private isOverfilled = false;
   bytes = 0;
 
-  /** Returns a filter with room for more than these keys, or undefined if it would soon exceed `bytesMax`. */
+  /** Returns a filter with room for at least 1.5 times these keys, or undefined if it would exceed `bytesMax`. */
   static forKeys(keys: number, bytesMax: number): KeyFilter | undefined {
-    if (BLOCK_BYTES + (keys * (BITS_PER_KEY_MIN + 1)) / 8 > bytesMax) return undefined;
+    if (BLOCK_BYTES + (1.5 * keys * BITS_PER_KEY_MIN) / 8 > bytesMax) return undefined;
     const filter = new KeyFilter();
     filter.addStage(Math.min(bytesMax, BLOCK_BYTES + (2 * keys * BITS_PER_KEY) / 8));
     return filter;

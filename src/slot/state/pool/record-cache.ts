@@ -167,11 +167,12 @@ export class RecordCache {
     if (this.nextFilter?.add(name, this.policy.filterBytesMax) === false) this.nextFilter = undefined;
   }
 
-  /** Starts to use `nextFilter`, which must contain every existing key. */
-  switchFilter(): void {
+  /** Starts to use `nextFilter`, which must contain every existing key. Returns false if it has overflowed. */
+  switchFilter(): boolean {
     for (const { name } of this.transients) this.addToNextFilter(name);
     this.filter = this.nextFilter;
     this.nextFilter = undefined;
+    return this.filter !== undefined;
   }
 
   /** Drops the filter if the slot's share of the pool has become too small for it. */
