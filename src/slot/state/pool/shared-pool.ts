@@ -28,7 +28,7 @@ const RESERVE_RATIO = 1 / 64;
 
 /** From this usage on, the pool admits only keys that have missed before. Eviction never goes below it. */
 const FULL_RATIO = 0.85;
-/** The fraction of a slot's share that its key filter may use. */
+/** The fraction of a slot's share, including what it has borrowed, that its key filter may use. */
 const FILTER_RATIO = 0.25;
 /** The fraction of `poolBytes` that other accounts cannot take. */
 const FLOOR_RATIO = 0.25;
@@ -73,8 +73,9 @@ export class SharedPool implements Cache {
     return Math.max(0, this.heldBytes - FLOOR_RATIO * this.settings.poolBytes);
   }
 
-  get filterBytesMax(): number {
-    return (FILTER_RATIO * this.settings.poolBytes) / Math.max(1, this.members.size);
+  filterBytesMaxOf({ heldBytes }: PoolMember): number {
+    const { poolBytes } = this.settings;
+    return FILTER_RATIO * Math.min(poolBytes, Math.max(poolBytes / this.members.size, heldBytes));
   }
 
   get shareBytes(): number {
@@ -144,7 +145,7 @@ export class PoolMember implements CachePolicy {
   }
 
   get filterBytesMax(): number {
-    return this.pool.filterBytesMax;
+    return this.pool.filterBytesMaxOf(this);
   }
 
   admits(name: string): boolean {
