@@ -89,6 +89,24 @@ test('a transaction that reads 300 uncached keys causes one page fault, and coun
   assert.equal(harness.stats.keysMissed, before.keysMissed);
 });
 
+test('a read does not wait for later writes, although each of them has to load its key', async () => {
+  const harness = await PoolHarness.create();
+  const [first, second] = await harness.insertCold(2);
+  const { group, member } = harness;
+  const loads: (() => void)[] = [];
+  const { getMany } = member.engine;
+  member.engine.getMany = (keys) => new Promise<void>((resolve) => loads.push(resolve)).then(() => getMany(keys));
+  for (const line of [`set ${first} new`, 'get filler0', `set ${second} new`]) {
+    group.submit(member, line.startsWith('get') ? 'read' : 'write', line, { session: line });
+    await group.clock.pass(1);
+  }
+  assert.deepEqual(group.replies, []);
+  loads.shift()!();
+  await group.clock.pass(1);
+  assert.deepEqual(group.replies, [`set ${first} new -> ok`, 'get filler0 -> filler0@never']);
+  assert.equal(loads.length, 1);
+});
+
 test('a miss also loads the keys of the expected reads, once each and without hiding a newer value', async () => {
   const harness = await PoolHarness.create(INLINE);
   const cold = await harness.insertCold(20);

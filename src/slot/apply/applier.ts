@@ -184,13 +184,15 @@ export class Applier<R> {
   }
 
   applyAvailable(): void {
+    // Reads run only between entries. If every entry has to wait for a load, they would otherwise starve.
+    const wasInterrupted = this.isMidEntry;
     for (let isFirst = true; !this.loading; isFirst = false) {
       this.settle();
       const entry = this.current?.entry ?? this.nextEntry();
       if (entry === undefined || (isFirst && !this.deps.mayApply())) return;
       if (entry.kind === 'command' && !this.runCommands(entry)) return;
       this.finishEntry(entry);
-      if (!this.isIdle && this.deps.shouldYield()) return this.deps.wakeLast();
+      if (!this.isIdle && (wasInterrupted || this.deps.shouldYield())) return this.deps.wakeLast();
     }
   }
 
