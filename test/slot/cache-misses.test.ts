@@ -95,7 +95,8 @@ test('a read does not wait for later writes, although each of them has to load i
   const { group, member } = harness;
   const loads: (() => void)[] = [];
   const { getMany } = member.engine;
-  member.engine.getMany = (keys) => new Promise<void>((resolve) => loads.push(resolve)).then(() => getMany(keys));
+  member.engine.getMany = (keys) =>
+    new Promise<void>((resolve) => loads.push(resolve)).then(() => getMany(keys));
   for (const line of [`set ${first} new`, 'get filler0', `set ${second} new`]) {
     group.submit(member, line.startsWith('get') ? 'read' : 'write', line, { session: line });
     await group.clock.pass(1);
