@@ -33,6 +33,13 @@ test('clients can use HELLO, CLIENT and SELECT while a node loads, and are then 
   assert.equal(await harness.connect().send('GET a'), '$-1', 'the write went to the selected table');
 });
 
+test('a request that is announced while the node loads gets LOADING', async () => {
+  const harness = new SessionHarness();
+  const client = harness.connect('plain', startupDeps(harness, [table(0, 'default', 1)]));
+  client.session.expect([Buffer.from('GET'), Buffer.from('a')]);
+  assert.match(await client.send('GET a'), /^-LOADING /);
+});
+
 test('a connection that was opened while the node loaded gets the services that only exist afterward', () => {
   const harness = new SessionHarness();
   const deps = startupDeps(harness, []);

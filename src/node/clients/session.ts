@@ -114,7 +114,7 @@ export class ClientSession implements Session, RequestHandler {
 
   expect(argv: Args): void {
     const table = this.context.currentTable;
-    if (table === undefined || !this.authenticated || this.transaction.isOpen) return;
+    if (table === undefined || this.deps.isLoading || !this.authenticated || this.transaction.isOpen) return;
     const request = resolveCommand(argv);
     if (request.kind !== 'rejected') this.slots.expect(table, request);
   }
