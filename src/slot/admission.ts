@@ -87,8 +87,11 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
       if (this.tryReadOnlyFastPath(request)) return;
       if (shortage !== undefined) return request.done({ kind: 'rejected', reason: shortage });
       const { unreadable } = this.slot;
-      if (unreadable.blocksWrite(request.body))
-        return request.done({ kind: 'rejected', reason: unreadable.rejection });
+      if (unreadable.blocksWrite(request.body)) {
+        // An entry that has not been replayed yet may replace the key, so the request is routed again.
+        const reason = this.slot.isLeaderUpToDate ? unreadable.rejection : 'notLeader';
+        return request.done({ kind: 'rejected', reason });
+      }
     }
     const { blocking } = this.slot.stateMachine;
     if (request.blockingPart !== undefined && blocking !== undefined)
