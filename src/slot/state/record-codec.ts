@@ -87,7 +87,7 @@ export function decodeCompactRecord(bytes: Buffer): CompactRecord {
   const isString = bytes[0] === VERSION && bytes[1] === STRING;
   const isShort = bytes.length - valueOffset(bytes) <= TEXT_BYTES_MAX;
   if (isString && isShort && bytes[2] === 0) return bytes.toString('latin1', 3);
-  // Everything else is decoded into JavaScript strings.
+  // Only a string above `TEXT_BYTES_MAX` would keep a slice of its input.
   return toCompactRecord(decodeRecord(isString && !isShort ? Buffer.from(bytes) : bytes));
 }
 

@@ -86,7 +86,10 @@ export class PackedRecords implements RowTable<number> {
     return this.rows.size;
   }
 
-  /** Adds the row of a key that has none yet, or only a deletion, which a rebuilt key filter hides. An undefined value is a deletion. */
+  /**
+   * Adds a row, or a deletion if `value` is undefined. It may replace only a deletion, which happens because a rebuilt
+   * key filter omits deleted keys.
+   */
   add(key: Buffer, value: Buffer | undefined): void {
     const { slabs } = this.kind;
     const offset = slabs.addRow(key, value);

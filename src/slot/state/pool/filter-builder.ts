@@ -18,6 +18,7 @@ const START = { loads: 32, share: 1 / 64 };
 /** Scanning this many keys costs about as much as one futile load. While the job is further behind, it is in debt. */
 const KEYS_PER_FUTILE_LOAD = 4;
 const DEBT = debtForShare(0.5);
+/** The merged cursor reads one more row, so a step takes one read of 1,000 rows. */
 const STEP_KEYS = 999;
 
 const NAMES: RowReader<CachedRecord, string> = {

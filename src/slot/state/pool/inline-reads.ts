@@ -17,7 +17,7 @@ import type { Env } from '../../../runtime/env.js';
 export const INLINE_KEYS_MAX = 64;
 /** The same for the pages of one attempt, which may be much larger. */
 export const INLINE_PAGES_MAX = 24;
-/** Larger batches are hardly faster, and would block for longer if their data is no longer cached. */
+/** A batch cannot be interrupted, so this limits how long it blocks if its data is no longer cached. */
 const BATCH_ROWS_MAX = 16;
 const DEBT_MS_MAX = 5;
 /** The share of time that may be spent waiting for the disk. */
