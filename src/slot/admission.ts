@@ -121,11 +121,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
 
   /** Stage 2: checks the request against the locks of cross-slot transactions. */
   enqueue(request: SlotRequest<R>): void {
-    this.checkLocks(request.kind === 'write' ? new PendingWrite(request) : new PendingRead(request));
-  }
-
-  private checkLocks(pending: PendingRequest<R>): void {
-    const { body, allowFollowerRead } = pending.request;
+    const pending = request.kind === 'write' ? new PendingWrite(request) : new PendingRead(request);
+    const { body, allowFollowerRead } = request;
     const knowsAllLocks = allowFollowerRead || this.slot.isLeaderUpToDate;
     if (knowsAllLocks && !this.needsLockCheck(body)) this.onLocksCleared(pending);
     else this.lockQueue.add(pending);
@@ -137,7 +134,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     if (request.trackingNodeId !== undefined && this.returnsData(request))
       this.trackKeys(request.trackingNodeId, request.body);
     const sessionOrder = this.requests.track(pending);
-    if (sessionOrder.held.length === 0 && sessionOrder.admits(pending)) {
+    if (sessionOrder.held.length === 0 && this.passesBarriers(pending)) {
       this.admit(pending);
     } else {
       pending.transitionTo('held');
@@ -145,6 +142,15 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     }
     if (pending.kind === 'write') this.slot.wakeToPropose();
     else this.slot.wake();
+  }
+
+  /** A read must run before the session's next write, so that write must not follow a lock that blocks the read. */
+  private passesBarriers({ kind, sessionOrder }: PendingRequest<R>): boolean {
+    if (kind === 'read') return true;
+    if (sessionOrder.barriers === 0 && !this.slot.state.locks.isEmpty)
+      for (const read of sessionOrder.trailingReads())
+        if (this.lockQueue.willBlockRead(read.request.body)) this.requests.markAsBarrier(read);
+    return sessionOrder.barriers === 0;
   }
 
   /** Stage 4: queues the request as a read or a write. */
@@ -161,9 +167,9 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   onReadCompleted(sessionOrder: SessionOrder<R>): void {
     const { held } = sessionOrder;
     const queuedBefore = this.requests.queuedCount;
-    while (held.length > 0 && sessionOrder.admits(held[0]!)) {
+    while (held.length > 0 && this.passesBarriers(held[0]!)) {
       if (this.lockQueue.blocksHeldRequest(held[0]!.request)) {
-        this.requeueForLocks(held.splice(0));
+        this.lockQueue.putBack(this.requests.withdrawHeld(sessionOrder));
       } else {
         const pending = held.shift()!;
         pending.transitionTo('arrived');
@@ -179,18 +185,6 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
       },
     );
     if (this.requests.queuedCount > queuedBefore) this.slot.wakeToPropose();
-  }
-
-  /**
-   * Returns held requests to stage 2, in order, because a transaction has meanwhile locked a key of the first
-   * one.
-   */
-  private requeueForLocks(held: readonly PendingRequest<R>[]): void {
-    this.requests.untrack(held);
-    for (const pending of held) {
-      pending.transitionTo('arrived');
-      this.checkLocks(pending);
-    }
   }
 
   onLogged(writes: readonly PendingWrite<R>[]): void {

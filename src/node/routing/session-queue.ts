@@ -330,6 +330,8 @@ export class SessionQueue {
     const { env, settings, node, local, forwarder } = this.router;
     request.transitionTo('sent');
     request.leader = leader;
+    // A leader serves it as an ordinary read, which fewer locks block.
+    request.allowFollowerRead &&= leader.term === 0;
     request.isInterrupted = false;
     request.epoch = node.topology().epoch;
     request.deadlineMs = env.monotonicMs() + settings.requestTimeoutMs;

@@ -115,18 +115,33 @@ export class LockQueue<R> {
 
   /** Passes the request on to admission, now or later, or rejects it. */
   add(pending: PendingRequest<R>): void {
-    const { body, allowFollowerRead } = pending.request;
-    this.pauseWritesIfRequested(body);
-    const newestLock = allowFollowerRead || this.slot.isLeaderUpToDate ? this.locks.newestOrdinal : undefined;
-    const needsAllKeys =
-      (pending.kind === 'write' && this.coversWholeSlot(body)) || this.hasUncheckedKeys(body);
-    const entry = { pending, lockRequest: lockRequestOf(body), needsAllKeys, newestLock };
+    this.pauseWritesIfRequested(pending.request.body);
+    const entry = this.createEntry(pending);
     if (this.unchecked.length === 0) return this.check(entry);
     // A reply sent during `checkAll` has triggered the session's next request, which must stay behind the
     // unchecked requests.
     pending.transitionTo('locked');
     this.unchecked.push(entry);
     this.size++;
+  }
+
+  /** Takes back requests of one session that have already passed. They precede any that it has sent since. */
+  putBack(requests: readonly PendingRequest<R>[]): void {
+    const { session } = requests[0]!.request;
+    const all = [...this.takeWaiting(() => true), ...this.unchecked];
+    const at = all.findIndex(({ pending }) => pending.request.session === session);
+    const later = at < 0 ? [] : all.splice(at);
+    for (const pending of requests) pending.transitionTo('locked');
+    this.size += requests.length;
+    this.checkInOrder([...all, ...requests.map((pending) => this.createEntry(pending)), ...later]);
+  }
+
+  private createEntry(pending: PendingRequest<R>): QueueEntry<R> {
+    const { body, allowFollowerRead } = pending.request;
+    const newestLock = allowFollowerRead || this.slot.isLeaderUpToDate ? this.locks.newestOrdinal : undefined;
+    const needsAllKeys =
+      (pending.kind === 'write' && this.coversWholeSlot(body)) || this.hasUncheckedKeys(body);
+    return { pending, lockRequest: lockRequestOf(body), needsAllKeys, newestLock };
   }
 
   private check(entry: QueueEntry<R>): void {
@@ -317,13 +332,15 @@ export class LockQueue<R> {
     this.locks.removePending(command);
   }
 
-  /**
-   * Rechecks all waiting requests in order. A reentrant call leaves the work to the call that is already
-   * running.
-   */
+  /** Rechecks all waiting requests in order. */
   checkAll(): void {
+    this.checkInOrder([...this.takeWaiting(() => true), ...this.unchecked]);
+  }
+
+  /** `entries` is the whole queue. A reentrant call leaves the work to the call that is already running. */
+  private checkInOrder(entries: QueueEntry<R>[]): void {
     const isRunning = this.unchecked.length > 0;
-    this.unchecked = new Queue([...this.takeWaiting(() => true), ...this.unchecked]);
+    this.unchecked = new Queue(entries);
     if (isRunning) return;
     for (let entry = this.unchecked.shift(); entry !== undefined; entry = this.unchecked.shift()) {
       this.size--;
@@ -385,11 +402,8 @@ export class LockQueue<R> {
     return keys.some((key) => locks.blocksRead(toKeyName(key), keys.length > 1 ? undefined : newestLock));
   }
 
-  /**
-   * Returns true if a lock that has not been applied yet could reject a client's read after its admission
-   * (`blocksAdmittedRead`). By then the session's next write may have run, so the read could not be retried.
-   */
-  private willBlockRead(body: RequestBody): boolean {
+  /** Returns true if `blocksAdmittedRead` may hold for a client's read once the accepted locks are applied. */
+  willBlockRead(body: RequestBody): boolean {
     const { locks } = this;
     if (locks.isEmpty || body.kind === 'step') return false;
     if (this.hasUncheckedKeys(body)) return true;

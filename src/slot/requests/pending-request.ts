@@ -56,7 +56,7 @@ export type RequestState =
 const NEXT_STATES: Readonly<Record<RequestState, readonly RequestState[]>> = {
   arrived: ['queued', 'readIndexQueued', 'locked', 'held', 'completed'],
   locked: ['arrived', 'completed'],
-  held: ['arrived', 'completed'],
+  held: ['arrived', 'locked', 'completed'],
   queued: ['logged', 'completed'],
   logged: ['completed', 'superseded'],
   superseded: ['completed'],
@@ -160,7 +160,7 @@ export class PendingRead<R> extends BasePendingRequest<R> {
  * A read waits for the session's earlier writes. A write normally does not wait for earlier reads: any that
  * are still pending run immediately before the write is applied (`slot/requests/reads.ts`). The exception is
  * *barriers*, reads that would block the whole slot if they ran at that point. These are reads of all keys,
- * and reads that are waiting for the disk.
+ * reads that are waiting for the disk, and reads that a lock has overtaken.
  */
 export class SessionOrder<R> {
   /** Number of pending reads. `barriers` counts the barriers among them. */
@@ -180,11 +180,6 @@ export class SessionOrder<R> {
     return this.pendingReadCount === 0 && this.writesQueued === this.writesSettled && this.held.length === 0;
   }
 
-  /** Returns true if the request may proceed, provided that no earlier request is held. */
-  admits({ kind }: PendingRequest<R>): boolean {
-    return kind === 'read' || this.barriers === 0;
-  }
-
   addRead(read: PendingRead<R>): void {
     this.pendingReadCount++;
     this.pendingReads();
@@ -196,6 +191,12 @@ export class SessionOrder<R> {
     const { reads } = this;
     while (reads[0]?.isPending === false) reads.shift();
     return reads;
+  }
+
+  /** Returns the pending reads that no queued write follows. */
+  trailingReads(): readonly PendingRead<R>[] {
+    const start = this.reads.findLastIndex(({ writesBefore }) => writesBefore < this.writesQueued) + 1;
+    return this.reads.slice(start).filter(({ isPending }) => isPending);
   }
 
   /** Returns the pending reads that the session sent before this write. */

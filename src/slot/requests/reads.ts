@@ -200,7 +200,7 @@ export class Reads<R> {
   private run(read: PendingRead<R>): void {
     if (read.unconfirmedReplies !== undefined)
       return this.requests.settleRead(read, { kind: 'done', replies: read.unconfirmedReplies });
-    if (this.lockQueue.blocksAdmittedRead(read.request)) return this.rejectForRetry(read);
+    if (this.lockQueue.blocksAdmittedRead(read.request)) return this.waitForLock(read);
     read.nowMs = Math.min(read.nowMs ?? Number.POSITIVE_INFINITY, this.slot.clock.nowMs());
     const keys = read.progress === undefined ? this.keysToPrefetch(read.request.body) : undefined;
     const uncached = keys && this.slot.loader.missingRecords(keys, this.isBlind(read.request.body));
@@ -257,6 +257,19 @@ export class Reads<R> {
     stats.keysFound += view.hits;
     stats.keysMissed += view.misses;
     return replies;
+  }
+
+  /** A client's read waits on the leader, because a retry could be overtaken by the session's next write. */
+  private waitForLock(read: PendingRead<R>): void {
+    const { requests } = this;
+    const { request, sessionOrder } = read;
+    if (!read.isPending) return;
+    if (request.allowFollowerRead || request.body.kind === 'step') return this.rejectForRetry(read);
+    if (read.writesBefore === sessionOrder.writesQueued)
+      return this.lockQueue.putBack([requests.withdrawRead(read), ...requests.withdrawHeld(sessionOrder)]);
+    // The next write was admitted, so the release precedes it in the log (`Admission.passesBarriers`).
+    read.index = this.slot.applier.index + 1;
+    requests.retryRead(read);
   }
 
   /** Rejects the read with `notLeader`, so that it is routed again from the start. */

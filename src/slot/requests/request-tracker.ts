@@ -19,7 +19,7 @@ import { ChurnMap } from '../../util/churn-map.js';
 import type { LogPosition } from '../apply/applier.js';
 import type { RequestBody } from '../model/request-body.js';
 import {
-  type PendingRead,
+  PendingRead,
   type PendingRequest,
   type PendingWrite,
   type SessionOrder,
@@ -82,9 +82,18 @@ export class RequestTracker<R> {
     return pending.sessionOrder;
   }
 
-  /** Stops tracking held requests that return to the lock queue. */
-  untrack(held: readonly PendingRequest<R>[]): void {
+  /** Removes the session's held requests, which return to the lock queue. */
+  withdrawHeld({ held }: SessionOrder<R>): readonly PendingRequest<R>[] {
     this.outstanding -= held.length;
+    return held.splice(0);
+  }
+
+  /** Removes a read without a reply, and returns a new one for the same request. */
+  withdrawRead(read: PendingRead<R>): PendingRead<R> {
+    this.releaseRead(read);
+    this.outstanding--;
+    read.transitionTo('completed');
+    return new PendingRead(read.request);
   }
 
   /** Completes a tracked request. */
@@ -317,7 +326,7 @@ export class RequestTracker<R> {
   markLoading(read: PendingRead<R>): void {
     if (!read.isPending) return;
     read.transitionTo('loading');
-    if (!read.isBarrier) this.markAsBarrier(read);
+    this.markAsBarrier(read);
   }
 
   /** Queues a read that could not finish for another attempt. */
@@ -374,7 +383,8 @@ export class RequestTracker<R> {
     if (read.progress !== undefined) this.slot.loader.release(read);
   }
 
-  private markAsBarrier(read: PendingRead<R>): void {
+  markAsBarrier(read: PendingRead<R>): void {
+    if (read.isBarrier) return;
     read.isBarrier = true;
     read.sessionOrder.barriers++;
   }
