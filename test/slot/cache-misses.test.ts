@@ -123,6 +123,20 @@ test('a miss also loads the keys of the expected reads, once each and without hi
   assert.deepEqual(await harness.run('read', 'pipelined', [`get ${changed}`]), ['new@never']);
 });
 
+test('reads that have waited for the log load their keys in one batch', async (context) => {
+  const harness = await PoolHarness.create(INLINE);
+  const cold = await harness.insertCold(20);
+  await harness.readInGroups(cold.splice(0, 10), 1);
+  const { group, member } = harness;
+  const loadNow = context.mock.method(member.slot.state, 'loadNow');
+  for (const name of cold) group.submit(member, 'read', `get ${name}`, { session: name });
+  await group.settle();
+  assert.deepEqual(
+    loadNow.mock.calls.map((call) => call.arguments[0]),
+    [cold],
+  );
+});
+
 test('a slow disk delays one batch of inline reads, and is then probed with single reads', async () => {
   const harness = await PoolHarness.create(INLINE);
   const cold = await harness.insertCold(120);

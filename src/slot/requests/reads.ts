@@ -24,6 +24,7 @@ import { type CommandBatch, keysOfBody, type RequestBody } from '../model/reques
 import type { IndexTask } from '../model/secondary-index.js';
 import { PageFault, type PageNeed, type ReadContext, type ScriptUser, WriteAttempted } from '../model/txn.js';
 import { runIndexTask } from '../state/index/index-reader.js';
+import { EXPECTED_KEYS_MAX } from '../state/pool/expected-reads.js';
 import { ReadOnlyTxn } from '../state/read-only-txn.js';
 import { LoadProgress, type ReadonlyLoadProgress } from '../state/scan/scan-index-loader.js';
 import { ReadView } from '../state/view.js';
@@ -141,6 +142,7 @@ export class Reads<R> {
     this.hasSteppedBack = false;
     const runnable = this.requests.takeRunnable(appliedIndex, stampMs);
     for (const read of runnable) read.untilStampMs = 0;
+    if (runnable.length > 1) this.expectAll(runnable.slice(0, EXPECTED_KEYS_MAX));
     let at = 0;
     while (at < runnable.length) {
       this.run(runnable[at++]!);
@@ -149,6 +151,13 @@ export class Reads<R> {
     if (at === runnable.length) return;
     this.requests.requeueReads(runnable.slice(at));
     this.slot.wakeLast();
+  }
+
+  private expectAll(reads: readonly PendingRead<R>[]): void {
+    for (const { request, progress } of reads) {
+      const keys = progress === undefined ? this.keysToPrefetch(request.body) : undefined;
+      if (keys?.length === 1 && !this.isBlind(request.body)) this.expect(keys[0]!);
+    }
   }
 
   /**

@@ -6,7 +6,7 @@
  */
 import { toKeyName } from '../../model/key-encoding.js';
 
-const KEYS_MAX = 256;
+export const EXPECTED_KEYS_MAX = 256;
 const KEY_BYTES_MAX = 256;
 
 export class ExpectedReads {
@@ -16,7 +16,7 @@ export class ExpectedReads {
 
   add(key: Buffer): void {
     if (this.haveStarted) [this.names, this.taken, this.haveStarted] = [[], 0, false];
-    if (this.names.length < KEYS_MAX && key.length <= KEY_BYTES_MAX) this.names.push(toKeyName(key));
+    if (this.names.length < EXPECTED_KEYS_MAX && key.length <= KEY_BYTES_MAX) this.names.push(toKeyName(key));
   }
 
   onRead(): void {
