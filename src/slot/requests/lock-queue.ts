@@ -53,6 +53,7 @@ interface QueueEntry<R> {
   readonly lockRequest: LockRequest | undefined;
   /** Whether all keys of the slot must be free at the same time. */
   readonly needsAllKeys: boolean;
+  readonly wasOvertaken: boolean;
   /**
    * Ordinal (sequence number, in order of acquisition) of the newest lock when the request arrived. Undefined
    * until a new leader has applied the entries of earlier terms, because any lock in those entries may belong
@@ -101,6 +102,8 @@ export class LockQueue<R> {
    * have no effect.
    */
   private lastChecked = { releaseCount: 0, isUpToDate: false };
+  /** True if the next timeout check must also recheck the requests. */
+  private hasFreedReservations = false;
   private timer: Timer | undefined;
   private readonly locks: KeyLocks;
   private readonly stateMachine: StateMachine<R>;
@@ -125,27 +128,23 @@ export class LockQueue<R> {
     this.size++;
   }
 
-  /** Takes back requests of one session that have already passed. They precede any that it has sent since. */
+  /** Takes back requests of one session, the first of which a lock has overtaken. They precede all that are waiting. */
   putBack(requests: readonly PendingRequest<R>[]): void {
-    const { session } = requests[0]!.request;
-    const all = [...this.takeWaiting(() => true), ...this.unchecked];
-    const at = all.findIndex(({ pending }) => pending.request.session === session);
-    const later = at < 0 ? [] : all.splice(at);
-    for (const pending of requests) pending.transitionTo('locked');
-    this.size += requests.length;
-    this.checkInOrder([...all, ...requests.map((pending) => this.createEntry(pending)), ...later]);
+    const entries = requests.map((pending) => this.createEntry(pending, true));
+    this.waiting = entries.concat(this.waiting);
+    for (const entry of entries) this.startWaiting(entry);
   }
 
-  private createEntry(pending: PendingRequest<R>): QueueEntry<R> {
+  private createEntry(pending: PendingRequest<R>, wasOvertaken = false): QueueEntry<R> {
     const { body, allowFollowerRead } = pending.request;
     const newestLock = allowFollowerRead || this.slot.isLeaderUpToDate ? this.locks.newestOrdinal : undefined;
     const needsAllKeys =
       (pending.kind === 'write' && this.coversWholeSlot(body)) || this.hasUncheckedKeys(body);
-    return { pending, lockRequest: lockRequestOf(body), needsAllKeys, newestLock };
+    return { pending, lockRequest: lockRequestOf(body), needsAllKeys, wasOvertaken, newestLock };
   }
 
   private check(entry: QueueEntry<R>): void {
-    const { pending, lockRequest } = entry;
+    const { lockRequest } = entry;
     // This slot grants no more locks. If the request waited for the merge, the transaction could keep a lock in the
     // target slot, for which the merge waits in turn.
     if (lockRequest !== undefined && this.slot.state.ownership.isMergingAway) return reject(entry, 'timeout');
@@ -153,8 +152,13 @@ export class LockQueue<R> {
     // The transaction holds locks in other slots, so waiting could deadlock (`node/txn/lock-set.ts`). It may
     // only wait for a transaction that is already releasing its locks.
     if (lockRequest?.command.waits === false && !this.mayPass(entry, true)) return reject(entry, 'busy');
-    pending.transitionTo('locked');
     this.waiting.push(entry);
+    this.startWaiting(entry);
+  }
+
+  private startWaiting(entry: QueueEntry<R>): void {
+    const { pending, lockRequest } = entry;
+    pending.transitionTo('locked');
     this.size++;
     this.adjustCounts(entry, 1);
     this.reservations.set(entry, lockRequest?.lock ?? this.keysToReserve(pending.request));
@@ -194,7 +198,8 @@ export class LockQueue<R> {
   /**
    * Passes a request on to admission. A lock or release is tracked as pending from now until it completes.
    */
-  private pass({ pending, lockRequest }: QueueEntry<R>): void {
+  private pass(entry: QueueEntry<R>): void {
+    const { pending, lockRequest } = entry;
     const { request } = pending;
     const txnId = this.txnReleasedBy(request.body);
     if (lockRequest !== undefined) {
@@ -210,8 +215,18 @@ export class LockQueue<R> {
         // The release failed, so reject the lock requests that were allowed to wait for it.
         if (isRejected) this.checkAll();
       });
-    }
+    } else if (entry.wasOvertaken && pending.kind === 'read') this.reserveUntilCompleted(entry);
     this.admission.onLocksCleared(pending);
+  }
+
+  /** Keeps one transaction after another from overtaking the same read. */
+  private reserveUntilCompleted(entry: QueueEntry<R>): void {
+    const { pending } = entry;
+    this.reservations.set(entry, this.keysToReserve(pending.request));
+    pending.request = withCompletionHook(pending.request, () => {
+      this.reservations.set(entry, undefined);
+      this.hasFreedReservations = true;
+    });
   }
 
   /** Returns true if a read that arrives now may bypass this queue. */
@@ -332,15 +347,13 @@ export class LockQueue<R> {
     this.locks.removePending(command);
   }
 
-  /** Rechecks all waiting requests in order. */
+  /**
+   * Rechecks all waiting requests in order. A reentrant call leaves the work to the call that is already
+   * running.
+   */
   checkAll(): void {
-    this.checkInOrder([...this.takeWaiting(() => true), ...this.unchecked]);
-  }
-
-  /** `entries` is the whole queue. A reentrant call leaves the work to the call that is already running. */
-  private checkInOrder(entries: QueueEntry<R>[]): void {
     const isRunning = this.unchecked.length > 0;
-    this.unchecked = new Queue(entries);
+    this.unchecked = new Queue([...this.takeWaiting(() => true), ...this.unchecked]);
     if (isRunning) return;
     for (let entry = this.unchecked.shift(); entry !== undefined; entry = this.unchecked.shift()) {
       this.size--;
@@ -461,7 +474,9 @@ export class LockQueue<R> {
       const timedOut = this.takeWaiting(({ pending }) => pending.request.deadlineMs <= nowMs);
       this.size -= timedOut.length;
       for (const entry of timedOut) reject(entry, 'timeout');
-      if (timedOut.length > 0) this.checkAll();
+      const mayHaveFreedKeys = timedOut.length > 0 || this.hasFreedReservations;
+      this.hasFreedReservations = false;
+      if (mayHaveFreedKeys) this.checkAll();
       if (this.waiting.length > 0) this.scheduleTimeoutCheck();
     });
   }

@@ -66,7 +66,7 @@ const NEXT_STATES: Readonly<Record<RequestState, readonly RequestState[]>> = {
   // After an attempt, a read may have to wait for slot time, for the disk, or for another read index if the
   // lease has expired.
   ready: ['completed', 'ready', 'loading', 'readIndexQueued', 'beforeWrite', 'unconfirmed'],
-  loading: ['ready', 'completed', 'unconfirmed'],
+  loading: ['ready', 'completed', 'beforeWrite', 'unconfirmed'],
   beforeWrite: ['completed', 'unconfirmed'],
   unconfirmed: ['completed'],
   completed: [],

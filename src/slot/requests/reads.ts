@@ -207,6 +207,7 @@ export class Reads<R> {
   }
 
   private run(read: PendingRead<R>): void {
+    if (!read.isPending) return;
     if (read.unconfirmedReplies !== undefined)
       return this.requests.settleRead(read, { kind: 'done', replies: read.unconfirmedReplies });
     if (this.lockQueue.blocksAdmittedRead(read.request)) return this.waitForLock(read);
@@ -272,13 +273,15 @@ export class Reads<R> {
   private waitForLock(read: PendingRead<R>): void {
     const { requests } = this;
     const { request, sessionOrder } = read;
-    if (!read.isPending) return;
     if (request.allowFollowerRead || request.body.kind === 'step') return this.rejectForRetry(read);
-    if (read.writesBefore === sessionOrder.writesQueued)
-      return this.lockQueue.putBack([requests.withdrawRead(read), ...requests.withdrawHeld(sessionOrder)]);
-    // The next write was admitted, so the release precedes it in the log (`Admission.passesBarriers`).
-    read.index = this.slot.applier.index + 1;
-    requests.retryRead(read);
+    if (read.writesBefore < sessionOrder.writesQueued) {
+      // No lock blocks the read at the position of the session's next write (`Admission.passesBarriers`).
+      read.index = this.slot.applier.index + 1;
+      return requests.retryRead(read);
+    }
+    const reads = sessionOrder.trailingReads();
+    const withdrawn = reads.slice(reads.indexOf(read)).map((one) => requests.withdrawRead(one));
+    this.lockQueue.putBack([...withdrawn, ...requests.withdrawHeld(sessionOrder)]);
   }
 
   /** Rejects the read with `notLeader`, so that it is routed again from the start. */

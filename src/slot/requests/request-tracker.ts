@@ -248,7 +248,7 @@ export class RequestTracker<R> {
     for (const { writes } of this.logged)
       for (const write of writes.filter(({ state }) => state === 'logged'))
         for (const read of write.sessionOrder.pendingReadsBefore(write))
-          if (read.state !== 'beforeWrite' && !read.isBarrier) read.transitionTo('beforeWrite');
+          if (read.state !== 'beforeWrite') read.transitionTo('beforeWrite');
   }
 
   /** Rejects the reads that were kept for a write that will not run them. */
@@ -413,11 +413,11 @@ export class RequestTracker<R> {
   }
 
   /**
-   * Returns false if the read has completed. On a closed slot, which is no longer scheduled, this call
-   * rejects the read.
+   * Returns false if the read has completed or is kept for a write. On a closed slot, which is no longer scheduled,
+   * this call rejects the read.
    */
   private mayWaitAgain(read: PendingRead<R>): boolean {
-    if (!read.isPending) return false;
+    if (!isWaiting(read)) return false;
     this.trackDeadline(read);
     if (this.slot.isClosed) this.settleRead(read, NOT_LEADER);
     return read.isPending;
@@ -472,7 +472,7 @@ export class RequestTracker<R> {
     // by one without their keys.
     const reads = [
       ...this.waitingReads(),
-      ...this.sessionOrders.pendingReads().filter(({ isBarrier }) => isBarrier),
+      ...this.sessionOrders.pendingReads().filter((read) => read.isBarrier && isWaiting(read)),
     ];
     const held = this.sessionOrders.takeHeld();
     this.unloggedReplies.clear();
