@@ -7,7 +7,7 @@ import { seededRandom } from '../../src/runtime/random.js';
 import { releaseLocksCommand, type TxnCommand } from '../../src/slot/model/internal-commands.js';
 import { pick } from '../sim/scenario.js';
 import { formatOutcome, GroupHarness, SETTINGS } from './group-harness.js';
-import { argv } from './tiny-machine.js';
+import { argv, tinyMachine } from './tiny-machine.js';
 
 const KEYS = ['a', 'b'];
 const DISK_MS = 3;
@@ -55,8 +55,12 @@ class Client {
   }
 }
 
-async function createGroup(members: number, settings = SETTINGS): Promise<GroupHarness> {
-  const group = new GroupHarness(members, settings);
+async function createGroup(
+  members: number,
+  settings = SETTINGS,
+  machine = tinyMachine,
+): Promise<GroupHarness> {
+  const group = new GroupHarness(members, settings, undefined, false, machine);
   const { slot, engine } = await group.elect();
   const getMany = engine.getMany.bind(engine);
   engine.getMany = (...args) => pause(slot.env, DISK_MS).then(() => getMany(...args));
@@ -135,20 +139,25 @@ test('a pipeline that a lock overtakes costs linear work', async (context) => {
   assert.ok(keyLookups.callCount() < 40 * reads, `${keyLookups.callCount()} lookups`);
 });
 
-test('a series of transactions does not starve a read of several keys', async () => {
-  const group = await createGroup(3, { ...SETTINGS, raft: { ...SETTINGS.raft, reads: 'index' } });
-  const client = await writeKeys(group, false);
-  transaction(group, 0).lock('a');
-  client.get(KEYS);
-  for (let number = 1; number <= 5; number++) {
+for (const isDeclared of [true, false])
+  test(`a series of transactions does not starve a read of ${isDeclared ? 'several' : 'undeclared'} keys`, async () => {
+    const machine = {
+      ...tinyMachine,
+      undeclaredKeys: () => (isDeclared ? undefined : ('unclaimed' as const)),
+    };
+    const group = await createGroup(3, { ...SETTINGS, raft: { ...SETTINGS.raft, reads: 'index' } }, machine);
+    const client = await writeKeys(group, false);
+    transaction(group, 0).lock('a');
+    client.get(isDeclared ? KEYS : ['b']);
+    for (let number = 1; number <= 5; number++) {
+      await group.clock.pass(30);
+      transaction(group, number, true).lock('a');
+      transaction(group, number - 1).release();
+    }
     await group.clock.pass(30);
-    transaction(group, number, true).lock('a');
-    transaction(group, number - 1).release();
-  }
-  await group.clock.pass(30);
-  assert.deepEqual(client.replies, client.expected);
-  assert.deepEqual([...group.leader.slot.state.locks.lockHolders], ['7.1.x.5']);
-});
+    assert.deepEqual(client.replies, client.expected);
+    assert.deepEqual([...group.leader.slot.state.locks.lockHolders], ['7.1.x.5']);
+  });
 
 test('a read that waits for the disk survives a leader change if the write behind it commits', async () => {
   const group = await createGroup(3);

@@ -92,18 +92,16 @@ export class LockQueue<R> {
   private readonly sessions = new Map<string, number>();
   /** The keys that waiting requests need. A later lock request must not acquire them first. */
   private readonly reservations = new LockTable<QueueEntry<R>>();
-  /**
-   * Number of requests in `waiting` that need the whole slot. While there are any, later lock requests must
-   * wait.
-   */
+  /** Number of requests that have reserved the whole slot. While there are any, later lock requests must wait. */
   private wholeSlotRequests = 0;
   /**
    * The conditions at the last `recheck`. As long as they are unchanged, checking the requests again would
    * have no effect.
    */
   private lastChecked = { releaseCount: 0, isUpToDate: false };
-  /** True if the next timeout check must also recheck the requests. */
-  private hasFreedReservations = false;
+  /** The reads that keep their reservations after they have passed. */
+  private readonly reservingReads = new WeakSet<SlotRequest<R>>();
+  private isCheckDeferred = false;
   private timer: Timer | undefined;
   private readonly locks: KeyLocks;
   private readonly stateMachine: StateMachine<R>;
@@ -221,11 +219,24 @@ export class LockQueue<R> {
 
   /** Keeps one transaction after another from overtaking the same read. */
   private reserveUntilCompleted(entry: QueueEntry<R>): void {
-    const { pending } = entry;
+    const { pending, needsAllKeys } = entry;
+    if (this.reservingReads.has(pending.request)) return;
     this.reservations.set(entry, this.keysToReserve(pending.request));
+    this.wholeSlotRequests += Number(needsAllKeys);
     pending.request = withCompletionHook(pending.request, () => {
       this.reservations.set(entry, undefined);
-      this.hasFreedReservations = true;
+      this.wholeSlotRequests -= Number(needsAllKeys);
+      this.checkAllLater();
+    });
+    this.reservingReads.add(pending.request);
+  }
+
+  private checkAllLater(): void {
+    if (this.isCheckDeferred) return;
+    this.isCheckDeferred = true;
+    this.slot.env.defer(() => {
+      this.isCheckDeferred = false;
+      this.checkAll();
     });
   }
 
@@ -474,9 +485,7 @@ export class LockQueue<R> {
       const timedOut = this.takeWaiting(({ pending }) => pending.request.deadlineMs <= nowMs);
       this.size -= timedOut.length;
       for (const entry of timedOut) reject(entry, 'timeout');
-      const mayHaveFreedKeys = timedOut.length > 0 || this.hasFreedReservations;
-      this.hasFreedReservations = false;
-      if (mayHaveFreedKeys) this.checkAll();
+      if (timedOut.length > 0) this.checkAll();
       if (this.waiting.length > 0) this.scheduleTimeoutCheck();
     });
   }
