@@ -330,7 +330,7 @@ export class SessionQueue {
     const { env, settings, node, local, forwarder } = this.router;
     request.transitionTo('sent');
     request.leader = leader;
-    // A leader serves it as an ordinary read, which fewer locks block.
+    // A read that goes to the leader is not a follower read, which any lock on its key would reject.
     request.allowFollowerRead &&= leader.term === 0;
     request.isInterrupted = false;
     request.epoch = node.topology().epoch;
