@@ -16,7 +16,7 @@ import { type Log, pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { maxOf } from '../../util/lists.js';
 import { findLocalMembership } from '../config/node-directory.js';
-import { localPmAddresses } from '../config/start-directory.js';
+import { localPmAddresses, localTokenFile } from '../config/start-directory.js';
 import { readCredential } from './admin-credential.js';
 import {
   hasCredentials,
@@ -70,8 +70,11 @@ export function addClientOptions(command: Command): Command {
 export async function resolveClientOptions(
   options: Readonly<Record<string, unknown>>,
 ): Promise<AdminClientOptions & { readonly files: SecretFiles }> {
-  const local = await localDefaults(options);
-  const config = loadConfig(clientSchema, { flags: { ...local, ...options }, env: process.env });
+  const flags = { ...(await localDefaults(options)), ...options };
+  let config = loadConfig(clientSchema, { flags, env: process.env });
+  const clusterTokenFile = config.clusterToken === undefined ? localTokenFile(config.pm) : undefined;
+  if (clusterTokenFile !== undefined)
+    config = loadConfig(clientSchema, { flags: { ...flags, clusterTokenFile }, env: process.env });
   return {
     addresses: config.pm,
     security: loadSecurityFromSettings(config),

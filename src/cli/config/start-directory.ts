@@ -1,15 +1,17 @@
 /**
  * Inspects the data directory of `talus start` to find out whether its cluster uses the built-in placement
- * manager (PM), and at which addresses PM listens.
+ * manager (PM), at which addresses PM listens, and where its token is.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { parse } from 'yaml';
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { Topology } from '../../cluster/topology.js';
 import { IDENTITY_FILE, TOPOLOGY_FILE } from '../../node/identity/data-directory.js';
+import { isLoopback } from '../../rpc/security/credentials.js';
 
 export const DEFAULT_START_DIRECTORY = './data';
+export const TOKEN_FILE = 'cluster-token';
 
 interface PmOptions {
   readonly manager: boolean;
@@ -47,6 +49,25 @@ export function localPmAddresses(first: string): readonly string[] {
   return [...new Set([first, ...(managers ?? [])])];
 }
 
+/**
+ * Returns the token file of the cluster in ./data if all `addresses` are those of its PM. They must be on
+ * loopback, so that the contents of a working directory cannot cause a file to be sent to another machine.
+ */
+export function localTokenFile(addresses: readonly string[]): string | undefined {
+  const ports = nodeDirectories(DEFAULT_START_DIRECTORY).flatMap((node) =>
+    readPmSettings(node).addresses.map(loopbackPort),
+  );
+  if (!addresses.map(loopbackPort).every((port) => port !== undefined && ports.includes(port)))
+    return undefined;
+  const path = resolve(DEFAULT_START_DIRECTORY, TOKEN_FILE);
+  return tryRead(() => readFileSync(path, 'utf8').trim()) ? path : undefined;
+}
+
+function loopbackPort(address: string): string | undefined {
+  const colon = address.lastIndexOf(':');
+  return isLoopback(address.slice(0, colon)) ? address.slice(colon + 1) : undefined;
+}
+
 function nodeDirectories(directory: string): readonly string[] {
   const names = tryRead(() => readdirSync(directory)) ?? [];
   return names.filter((name) => /^node-\d+$/.test(name)).map((name) => join(directory, name));
@@ -62,10 +83,21 @@ function hasManagerTable(node: string): boolean {
  * them.
  */
 function readBootstrapAddresses(node: string): readonly string[] {
+  const { addresses, bootstrap } = readPmSettings(node);
+  return bootstrap ? addresses : [];
+}
+
+function readPmSettings(node: string): {
+  readonly addresses: readonly string[];
+  readonly bootstrap: boolean;
+} {
   const settings: { readonly bootstrap?: unknown; readonly pm?: unknown } | undefined = tryRead(() =>
     parse(readFileSync(join(node, 'node.yaml'), 'utf8')),
   );
-  return settings?.bootstrap === true && Array.isArray(settings.pm) ? settings.pm.map(String) : [];
+  return {
+    addresses: Array.isArray(settings?.pm) ? settings.pm.map(String) : [],
+    bootstrap: settings?.bootstrap === true,
+  };
 }
 
 /** Returns undefined if `read` throws. An unreadable file is reported later, by the process that needs it. */

@@ -12,10 +12,16 @@ import { expandPath } from '../../runtime/config-parsing.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { plural } from '../../util/plural.js';
-import { addClientOptions, formatTable, getSettledCluster } from '../common/admin-client.js';
+import {
+  addClientOptions,
+  formatTable,
+  getSettledCluster,
+  resolveClientOptions,
+} from '../common/admin-client.js';
 import { hasCredentials, tryFindLocalMembership } from '../common/local-credentials.js';
 import { shellQuote } from '../common/shell-quote.js';
 import type { NodePaths } from '../config/node-directory.js';
+import { localTokenFile } from '../config/start-directory.js';
 import {
   type BackupService,
   findBackupUnit,
@@ -145,6 +151,7 @@ async function planBackupService(
   const { uid, gid } = ownerOf(node);
   const variables = {
     ...backupVariables(location, options, process.env),
+    ...(node === undefined && (await workingDirectoryVariables(options))),
     ...(node && { TALUS_DATA_DIR: node.directory }),
     HOME: homeOf(uid) ?? '/',
   };
@@ -162,6 +169,14 @@ async function planBackupService(
     for (const directory of created) await rmdir(directory).catch(() => {});
     throw error;
   }
+}
+
+/** The service has another working directory, so it would not find the cluster in ./data by itself. */
+async function workingDirectoryVariables(options: ScheduleOptions): Promise<Record<string, string>> {
+  const { addresses, files } = await resolveClientOptions(options);
+  const tokenFile = localTokenFile(addresses);
+  if (tokenFile === undefined || tokenFile !== files.clusterTokenFile) return {};
+  return { TALUS_PM: addresses.join(), TALUS_CLUSTER_TOKEN_FILE: tokenFile };
 }
 
 /** Returns the directories that did not exist, the deepest first. */

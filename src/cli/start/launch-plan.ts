@@ -21,6 +21,7 @@ import { loadConfig } from '../../runtime/config.js';
 import { decodeText } from '../../runtime/config-parsing.js';
 import { type PlannedFile, planConfigFile, writePrivateFile } from '../config/config-file.js';
 import type { LocalSecurity } from '../config/restored-security.js';
+import { TOKEN_FILE } from '../config/start-directory.js';
 
 /** The settings that `talus start` controls. */
 export interface LaunchSettings {
@@ -50,7 +51,7 @@ export interface LaunchPlan {
  */
 export async function planLaunch(settings: LaunchSettings, environment: Environment): Promise<LaunchPlan> {
   const { directory } = settings;
-  const tokenPath = join(directory, 'cluster-token');
+  const tokenPath = join(directory, TOKEN_FILE);
   const isNew = !existsSync(tokenPath);
   const token = isNew ? `${randomBytes(24).toString('base64url')}\n` : decodeText(await readFile(tokenPath));
   // The token file may not exist yet, so pass the token through the environment.
