@@ -25,10 +25,7 @@ for (const name of ['stdout', 'stderr'] as const) {
 }
 
 /** Returns all commands below `parent` by their full names, such as `table create`. */
-export function commandsByName(
-  parent = createProgram(),
-  prefix = '',
-): readonly (readonly [string, Command])[] {
+export function commandsByName(parent: Command, prefix = ''): readonly (readonly [string, Command])[] {
   return parent.commands.flatMap((command) => {
     const name = `${prefix}${command.name()}`;
     return [[name, command] as const, ...commandsByName(command, `${name} `)];
@@ -37,7 +34,7 @@ export function commandsByName(
 
 /** Not for commands that run a server or exit the process. */
 export async function runCli(...args: readonly string[]): Promise<CliOutcome> {
-  const program = createProgram();
+  const program = await createProgram(args[0]);
   for (const [, command] of commandsByName(program)) command.exitOverride();
   const outcome = { code: 0, stdout: '', stderr: '' };
   try {

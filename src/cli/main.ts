@@ -9,7 +9,7 @@ process.noDeprecation = true;
 
 const SERVER_COMMANDS = ['start', 'node', 'pm', 'init', 'join'];
 
-const program = createProgram();
+const program = await createProgram(process.argv[2]);
 
 // Make invalid options throw instead of exiting with Commander's own message. Subcommands do not inherit
 // this, so set it on every command.

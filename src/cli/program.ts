@@ -7,31 +7,38 @@
 
 import { Command } from 'commander';
 import { packageVersion } from '../rpc/grpc/package-root.js';
-import { registerCa } from './admin/ca.js';
-import { registerCompact } from './admin/compact.js';
-import { registerOperations } from './admin/operations.js';
-import { registerSlot } from './admin/slots.js';
-import { registerTable } from './admin/tables.js';
-import { registerUser } from './admin/users.js';
 import { addOptionChecks } from './common/option-checks.js';
-import { registerConfig } from './config/check-command.js';
-import { registerBackup } from './data-transfer/backup.js';
-import { registerExport } from './data-transfer/export.js';
-import { registerImport } from './data-transfer/import.js';
-import { registerBinlog } from './diagnostics/binlog.js';
-import { registerDoctor } from './diagnostics/doctor.js';
-import { registerSalvage } from './diagnostics/salvage.js';
-import { registerStatus } from './diagnostics/status.js';
-import { registerTop } from './diagnostics/top.js';
-import { registerVerify } from './diagnostics/verify.js';
-import { registerNode } from './server/node.js';
-import { registerPm } from './server/pm.js';
-import { registerInit } from './setup/init.js';
-import { registerJoin } from './setup/join.js';
-import { registerJoinToken } from './setup/token-command.js';
-import { registerStart } from './start/start.js';
 
-export function createProgram(): Command {
+type Register = (program: Command) => void;
+
+/** The commands that each file registers, in the order of the help text. */
+const COMMAND_FILES: readonly (readonly [names: readonly string[], load: () => Promise<Register>])[] = [
+  [['start'], async () => (await import('./start/start.js')).registerStart],
+  [['init'], async () => (await import('./setup/init.js')).registerInit],
+  [['join'], async () => (await import('./setup/join.js')).registerJoin],
+  [['join-token'], async () => (await import('./setup/token-command.js')).registerJoinToken],
+  [['ca'], async () => (await import('./admin/ca.js')).registerCa],
+  [['node'], async () => (await import('./server/node.js')).registerNode],
+  [['pm'], async () => (await import('./server/pm.js')).registerPm],
+  [['config'], async () => (await import('./config/check-command.js')).registerConfig],
+  [['status'], async () => (await import('./diagnostics/status.js')).registerStatus],
+  [['top'], async () => (await import('./diagnostics/top.js')).registerTop],
+  [['doctor'], async () => (await import('./diagnostics/doctor.js')).registerDoctor],
+  [['verify'], async () => (await import('./diagnostics/verify.js')).registerVerify],
+  [['compact'], async () => (await import('./admin/compact.js')).registerCompact],
+  [['table'], async () => (await import('./admin/tables.js')).registerTable],
+  [['user'], async () => (await import('./admin/users.js')).registerUser],
+  [['slot'], async () => (await import('./admin/slots.js')).registerSlot],
+  [['rebalance', 'operation'], async () => (await import('./admin/operations.js')).registerOperations],
+  [['import'], async () => (await import('./data-transfer/import.js')).registerImport],
+  [['export'], async () => (await import('./data-transfer/export.js')).registerExport],
+  [['backup', 'restore'], async () => (await import('./data-transfer/backup.js')).registerBackup],
+  [['binlog'], async () => (await import('./diagnostics/binlog.js')).registerBinlog],
+  [['salvage'], async () => (await import('./diagnostics/salvage.js')).registerSalvage],
+];
+
+/** If `firstArgument` names a command, loads only that command's file, because loading dominates a short run. */
+export async function createProgram(firstArgument = ''): Promise<Command> {
   const program = new Command('talus')
     .description('A persistent, Redis-compatible key-value database, replicated with Raft')
     .version(packageVersion())
@@ -54,27 +61,7 @@ or as an environment variable (TALUS_PORT).`,
     );
 
   addOptionChecks(program);
-  registerStart(program);
-  registerInit(program);
-  registerJoin(program);
-  registerJoinToken(program);
-  registerCa(program);
-  registerNode(program);
-  registerPm(program);
-  registerConfig(program);
-  registerStatus(program);
-  registerTop(program);
-  registerDoctor(program);
-  registerVerify(program);
-  registerCompact(program);
-  registerTable(program);
-  registerUser(program);
-  registerSlot(program);
-  registerOperations(program);
-  registerImport(program);
-  registerExport(program);
-  registerBackup(program);
-  registerBinlog(program);
-  registerSalvage(program);
+  const named = COMMAND_FILES.filter(([names]) => names.includes(firstArgument));
+  for (const [, load] of named.length > 0 ? named : COMMAND_FILES) (await load())(program);
   return program;
 }

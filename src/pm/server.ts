@@ -5,7 +5,6 @@
  */
 
 import { Server, type ServiceDefinition, type UntypedServiceImplementation } from '@grpc/grpc-js';
-import { ReflectionService } from '@grpc/reflection';
 import type { managerSettings } from '../cluster/manager-settings.js';
 import type { NodeInfo } from '../cluster/topology.js';
 import type { TrustAgent } from '../join/rotation/trust-agent.js';
@@ -15,6 +14,7 @@ import { moveService } from '../rpc/admin/move-client.js';
 import { MESSAGE_BYTES_MAX } from '../rpc/grpc/grpc-client.js';
 import { type GrpcListener, listenGrpc } from '../rpc/grpc/grpc-listener.js';
 import { loadProto, serviceDefinition } from '../rpc/grpc/proto.js';
+import { addReflection } from '../rpc/grpc/reflection.js';
 import { type OpsHttp, type OpsHttpOptions, startOpsHttp } from '../rpc/http/ops-http.js';
 import type { ServerCertificate } from '../rpc/http/same-port-tls.js';
 import { managerAddresses, reachableHost } from '../rpc/placement/manager-addresses.js';
@@ -288,8 +288,7 @@ function addServices(
     migrationHandlers({ migration: manager.migration, calls, settings, pmProcess }),
   );
   serve(restoreService(), (calls) => restoreHandlers(manager, calls));
-  const reflectedProtos = { ...adminProto, ...placementProto, ...loadProto('grpc/health/v1/health.proto') };
-  new ReflectionService(reflectedProtos).addToServer(server);
+  addReflection(server, adminProto, placementProto, loadProto('grpc/health/v1/health.proto'));
   if (joinServer === undefined) return { calls: dispatchers, site };
   const joins = new JoinHandler({
     ...{ security, env, otherLeader, files: config },

@@ -365,8 +365,13 @@ const BOOLEANS: Readonly<Record<string, boolean>> = {
   ...{ false: false, no: false, off: false },
 };
 
+const keyInfos = new WeakMap<z.ZodType, KeyInfo>();
+
 function keyInfo(schema: z.ZodObject, key: string): KeyInfo {
-  return z.toJSONSchema(schema.shape[key] as z.ZodType, { io: 'input', unrepresentable: 'any' }) as KeyInfo;
+  const field = schema.shape[key] as z.ZodType;
+  if (!keyInfos.has(field))
+    keyInfos.set(field, z.toJSONSchema(field, { io: 'input', unrepresentable: 'any' }) as KeyInfo);
+  return keyInfos.get(field)!;
 }
 
 /**

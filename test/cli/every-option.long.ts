@@ -177,8 +177,8 @@ test('every command runs with each of its options', async (context) => {
     await assertPrints([...expand(commandLine), ...connectionArgs], expected);
 });
 
-test('this test covers every option of every command', () => {
-  const program = createProgram();
+test('this test covers every option of every command', async () => {
+  const program = await createProgram();
   const used = new Map<string, string>();
   for (const [commandLine] of [...ADMIN_LINES, ...OTHER_LINES, ...LONG_RUNNING_LINES]) {
     const command = commandOf(program, commandLine.split(' '));

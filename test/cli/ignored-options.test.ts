@@ -106,7 +106,8 @@ const SHARED_OPTIONS = [
 const cluster = await clusterForFile({ nodes: 1, args: ['--hosts', '1'] });
 const has = (command: Command, flag: string): boolean => command.options.some(({ long }) => long === flag);
 /** The options of the other commands are settings. */
-const tools = commandsByName().filter(
+const commands = commandsByName(await createProgram());
+const tools = commands.filter(
   ([, command]) => command.commands.length === 0 && !has(command, '--config') && !has(command, '--service'),
 );
 
@@ -128,7 +129,7 @@ async function parse(
   flags: readonly string[],
   { before = [] as string[], argument = '1' } = {},
 ): Promise<Record<string, unknown>> {
-  const program = createProgram();
+  const program = await createProgram(name.split(' ')[0]);
   const command = new Map(commandsByName(program))
     .get(name)!
     .exitOverride()
@@ -171,7 +172,7 @@ test('every option is listed with its effect', () => {
 });
 
 test('an option before its subcommand is rejected', async () => {
-  for (const [name, { parent }] of commandsByName()) {
+  for (const [name, { parent }] of commands) {
     const option = parent!.options.find(({ required }) => required);
     if (option !== undefined)
       await assert.rejects(

@@ -20,7 +20,7 @@ for (const args of JSON.parse(process.argv[2]!) as readonly (readonly string[])[
   printed = '';
   let error: string | undefined;
   try {
-    await createProgram().parseAsync(args, { from: 'user' });
+    await (await createProgram(args[0])).parseAsync(args, { from: 'user' });
   } catch (cause) {
     error = String((cause as Error).stack ?? cause);
   }

@@ -36,7 +36,7 @@ before(async () => {
 });
 after(() => cluster.stop());
 
-test('every released subcommand, flag and setting still exists', () => {
+test('every released subcommand, flag and setting still exists', async () => {
   const listNames = (command: Command, parents: readonly string[]): string[] => {
     const paths = parents.flatMap((parent) =>
       [command.name(), ...command.aliases()].map((name) => `${parent} ${name}`.trim()),
@@ -46,7 +46,7 @@ test('every released subcommand, flag and setting still exists', () => {
       ...command.commands.flatMap((subcommand) => listNames(subcommand, paths)),
     ];
   };
-  assertStillExist('command line', listNames(createProgram(), ['']));
+  assertStillExist('command line', listNames(await createProgram(), ['']));
 });
 
 test('JSON output keeps every released field and its type', async () => {

@@ -9,9 +9,6 @@ export type {
   SyncTrustResponse,
 } from '../../rpc/generated/join.js';
 
-let definition: ServiceDefinition | undefined;
-
 export function trustService(): ServiceDefinition {
-  definition ??= serviceDefinition(loadProto('talus/join/v1/trust.proto'), 'talus.join.v1.TrustService');
-  return definition;
+  return serviceDefinition(loadProto('talus/join/v1/trust.proto'), 'talus.join.v1.TrustService');
 }

@@ -17,9 +17,23 @@ export type { PackageDefinition } from '@grpc/proto-loader';
 export type WithOptional<Message, Field extends keyof Message> = Omit<Message, Field> &
   Partial<Pick<Message, Field>>;
 
-/** Loads `.proto` files. The paths are relative to `proto/`, for example `talus/admin/v1/admin.proto`. */
-export function loadProto(...files: readonly string[]): PackageDefinition {
-  return loadSync([...files], {
+/** These import the same large file, which is parsed only once if they are loaded together. */
+const LOADED_TOGETHER = ['logs', 'restore', 'topology'].map((name) => `talus/placement/v1/${name}.proto`);
+
+const loadedFiles = new Map<string, PackageDefinition>();
+
+/** Loads a `.proto` file, once. The path is relative to `proto/`, for example `talus/admin/v1/admin.proto`. */
+export function loadProto(file: string): PackageDefinition {
+  if (!loadedFiles.has(file)) {
+    const files = LOADED_TOGETHER.includes(file) ? LOADED_TOGETHER : [file];
+    const loaded = parseFiles(files);
+    for (const name of files) loadedFiles.set(name, loaded);
+  }
+  return loadedFiles.get(file)!;
+}
+
+function parseFiles(files: string[]): PackageDefinition {
+  return loadSync(files, {
     includeDirs: [join(packageRoot(), 'proto')],
     keepCase: false,
     longs: Number,

@@ -7,11 +7,11 @@
  */
 
 import { Server } from '@grpc/grpc-js';
-import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
 import type { Topology } from '../../cluster/topology.js';
 import { listenGrpc } from '../grpc/grpc-listener.js';
 import { loadProto } from '../grpc/proto.js';
+import { addReflection } from '../grpc/reflection.js';
 import type { Security } from '../security/credentials.js';
 import type { PeerCall } from '../transport/accepted-peers.js';
 import { peerMethods } from '../transport/frames.js';
@@ -89,7 +89,7 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
   if (options.exchangeAddresses !== undefined) serveAddresses(server, security, options.exchangeAddresses);
   const health = new HealthImplementation({ '': 'SERVING', [SERVICE_NAME]: 'SERVING' });
   health.addToServer(server);
-  if (options.reflection) new ReflectionService(loadProto('talus/peer/v1/peer.proto')).addToServer(server);
+  if (options.reflection) addReflection(server, loadProto('talus/peer/v1/peer.proto'));
   const { windowBytes } = transport.limits;
   const listener = await listenGrpc(server, { host, port, security, portName: 'the peer port', windowBytes });
   return {
