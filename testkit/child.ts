@@ -153,7 +153,7 @@ export function runSync(program: string, args: readonly string[], options: Spawn
     encoding: 'utf8',
   });
   if (status === 0) return stdout;
-  const output = error?.message ?? [stdout, stderr].map((text) => text.slice(-SHOWN_LENGTH_MAX)).join('');
+  const output = [stdout, stderr, error?.message].map((text) => text?.slice(-SHOWN_LENGTH_MAX)).join('');
   throw new Error(`${program} ${args.join(' ')} exited with ${status}: ${output.trim()}`);
 }
 

@@ -12,6 +12,8 @@ import { removeDirectory, temporaryDirectory } from '../../testkit/directories.j
 
 const bash = (script: string): void => void execFileSync('bash', ['-ec', script], { stdio: 'inherit' });
 
+/** Ends a program that hangs before the test runner does, which would lose its output. */
+const TIMEOUT_MS = 20 * 60_000;
 /** All processes that the program starts are killed when it exits. */
 const UNSHARE_FLAGS = ['--net', '--mount', '--pid', '--fork', '--mount-proc', '--kill-child'];
 /** Network namespaces are named after the process ID, which is 1 in every isolated program. */
@@ -36,7 +38,11 @@ export function runIsolated(program: string | URL, ...extraArgs: readonly string
   ];
   const scratch = temporaryDirectory();
   try {
-    return runSync('unshare', command, { env: { ...process.env, TMPDIR: scratch } });
+    return runSync('unshare', command, {
+      env: { ...process.env, TMPDIR: scratch },
+      timeout: TIMEOUT_MS,
+      killSignal: 'SIGKILL',
+    });
   } finally {
     removeDirectory(scratch);
   }

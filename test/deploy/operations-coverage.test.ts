@@ -1,4 +1,4 @@
-/** Checks that `operations.long.ts` has a step for every procedure of the operator's guides. */
+/** Checks that `operations-steps.ts` has a step for every procedure of the operator's guides. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * Runs one scenario of operations-steps.ts. operations.long.ts starts this program in namespaces of its own.
+ * Runs one scenario of operations-steps.ts. The tests start this program in namespaces of its own.
  */
 import { findCommand, PAGE, parseSections } from './operations-page.js';
 import { Site } from './operations-site.js';

@@ -66,7 +66,7 @@ export class Site {
   async poll(number: number, command: string, expected: RegExp): Promise<void> {
     for (const deadlineMs = Date.now() + TIMEOUT_MS; ; await sleep(RETRY_MS)) {
       const run = this.spawn(number, command);
-      await run.done;
+      await run.waitForExit(TIMEOUT_MS);
       if (expected.test(run.output)) return console.log(`node-${number}$ ${command}\n${run.output}`);
       assert.ok(Date.now() < deadlineMs, `${command} never printed ${expected}: ${run.output}`);
     }

@@ -585,8 +585,25 @@ const OWN_FILES = [
   ),
 ];
 
+const START = 'npx talus start --manager --nodes 1';
+
+const LOCAL_CLUSTER = section(
+  'Create a backup',
+  { typed: START, run: (site) => site.start('local', 1, withoutNpx(START), /ready$/m) },
+  type('redis-cli -p 9221 set greeting hello'),
+  quote('npx talus backup /mnt/backup', { prints: /backup completed as of/ }),
+  type('npx talus restore /mnt/backup --table default --as 5 --pm localhost:9300', { prints: /verified/ }),
+  type('redis-cli -p 9221 -n 5 get greeting', { prints: /hello/ }),
+  type('npx talus backup schedule /mnt/backup', { prints: /as the service talus-backup/ }),
+  // The token is not sent to a cluster at an address that ./data does not name.
+  type('sed -i s/:9300/:9400/ data/node-1/node.yaml'),
+  type('npx talus backup /mnt/backup', { fails: true, prints: /require the cluster token/ }),
+);
+
 /** Each scenario starts on empty machines. */
-export const SCENARIOS: Readonly<Record<string, readonly Step[]>> = {
+type Scenarios = Readonly<Record<string, readonly Step[]>>;
+
+export const ROUTINE_SCENARIOS: Scenarios = {
   'tables, users, imports and backups': [
     ...THREE_MACHINES,
     ...TABLES_AND_USERS,
@@ -606,8 +623,14 @@ export const SCENARIOS: Readonly<Record<string, readonly Step[]>> = {
     ...section('Create and drop tables', quote('npx talus table drop orders')),
   ],
   'growing and shrinking': [...THREE_MACHINES, ...RESIZING],
+  'a local cluster': LOCAL_CLUSTER,
+};
+
+export const RECOVERY_SCENARIOS: Scenarios = {
   maintenance: [...THREE_MACHINES, ...MAINTENANCE],
   'new addresses': [...THREE_MACHINES, ...NEW_ADDRESSES],
   'lost machines': [...THREE_MACHINES, ...LOSSES],
   'configuration files and a PM process': OWN_FILES,
 };
+
+export const SCENARIOS: Scenarios = { ...ROUTINE_SCENARIOS, ...RECOVERY_SCENARIOS };

@@ -1,13 +1,13 @@
 /**
- * Runs every procedure of the operator's guides as it is written there, on machines that are network and
+ * Runs the routine procedures of the operator's guides as they are written, on machines that are network and
  * mount namespaces. Needs root.
  */
 import test from 'node:test';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { runIsolated } from './machines.js';
-import { SCENARIOS } from './operations-steps.js';
+import { ROUTINE_SCENARIOS } from './operations-steps.js';
 
-for (const name of Object.keys(SCENARIOS))
+for (const name of Object.keys(ROUTINE_SCENARIOS))
   test(`the operations guide runs as written: ${name}`, { skip: reasonNoNamespaces(false) ?? false }, () => {
     runIsolated('operations-main.js', name);
   });

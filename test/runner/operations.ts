@@ -37,6 +37,7 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
     'cluster/tracing.long',
     'deploy/first-machine-lost.long',
     'deploy/operations.long',
+    'deploy/recovery.long',
   ],
   'production-checklist': ['deploy/operations.long'],
   runbook: [
@@ -50,7 +51,7 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
     'cluster/memory.long',
     'cluster/node-identity.long',
     'cluster/snapshot.long',
-    'deploy/operations.long',
+    'deploy/recovery.long',
     'pm/etcd-failures.long',
   ],
   search: ['search/backup.long'],

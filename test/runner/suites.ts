@@ -13,7 +13,12 @@ const TIMING_SENSITIVE = [
   'clients/sentinel.long',
 ];
 /** These take the longest, and would run alone at the end unless they started first. */
-const SLOWEST = ['deploy/operations.long', 'cluster/released-data.long', 'sim/seeds.test'];
+const SLOWEST = [
+  'deploy/operations.long',
+  'deploy/recovery.long',
+  'cluster/released-data.long',
+  'sim/seeds.test',
+];
 
 export interface Suite {
   /** `name` is a path relative to `test/`, without the extension. */
