@@ -96,7 +96,7 @@ export class Node implements SessionDeps {
    * member.
    */
   readonly incarnation: string;
-  readonly scripts = new ScriptManager(() => new SessionQueue(this.router, `${this.incarnation}:scripts`));
+  readonly scripts: ScriptManager;
   readonly readiness = new Readiness(this);
   stopping = false;
   private readonly peers: Peers;
@@ -122,6 +122,10 @@ export class Node implements SessionDeps {
     this.binlog = storage.recovery.binlog;
     this.checkpointer = storage.checkpointer;
     this.incarnation = env.random.u32().toString(36) + env.random.u32().toString(36);
+    this.scripts = new ScriptManager(
+      env.memory,
+      () => new SessionQueue(this.router, `${this.incarnation}:scripts`),
+    );
     this.registration = new Registration(runtime, {
       onIdentity: (identity) => this.peers.connect(identity),
       onTopology: (topology) => this.applyTopology(topology),

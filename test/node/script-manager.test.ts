@@ -104,3 +104,15 @@ test('a slot that lacks a library receives it on first use', async () => {
   for (const key of KEYS) assert.equal(await client.send(`FCALL f 1 ${key}`), ':1');
   assert.equal(await client.send('FCALL nosuch 1 a'), '-ERR Function not found');
 });
+
+test('the texts of scripts stay within their memory account', async () => {
+  const harness = new SessionHarness(TABLE);
+  const { scriptTexts } = harness.routing.env.memory;
+  scriptTexts.limitBytes = 100;
+  const client = harness.connect();
+  for (let number = 10; number < 40; number++)
+    assert.equal(await client.send(`EVAL return(${number}) 1 a`), `:${number}`);
+  assert.deepEqual([scriptTexts.usedBytes, harness.deps.scripts.cacheStats.count], [100, 10]);
+  await client.send('SCRIPT FLUSH');
+  assert.equal(scriptTexts.usedBytes, 0);
+});

@@ -18,7 +18,8 @@ import type { Args } from '../../commands/core/command-spec.js';
 import { isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
 import { declaresFlag } from '../../commands/scripts/script.js';
 import { array, type ErrorKind, integer, type Reply } from '../../resp/reply.js';
-import { invariant } from '../../util/assert.js';
+import type { MemoryAccount } from '../../runtime/memory/account.js';
+import type { MemoryTree } from '../../runtime/memory/tree.js';
 import { sha1Hex } from '../../util/hashes.js';
 import { outcomeToReply } from '../routing/error-replies.js';
 import { sendToSlots } from '../routing/send-to-slots.js';
@@ -29,7 +30,6 @@ type OnReply = (reply: Reply) => void;
 /** Runs a request on the slots of its table. */
 export type Dispatch = (request: Request, respond: OnReply) => void;
 
-const TEXT_BYTES_MAX = 16_777_216;
 const TRACKED_LOADS_MAX = 10_000;
 /**
  * Maximum attempts at a SCRIPT LOAD whose outcome remains unknown. This is enough for failed leaders to be
@@ -41,8 +41,6 @@ const LIBRARY_SYNC_ROUNDS_MAX = 8;
 
 /** `ScriptRouteCache` is cleared when it holds this many scripts. */
 const ROUTE_CACHE_ENTRIES_MAX = 4096;
-/** The cache is also limited in bytes, because the key of an EVAL is its entire text. */
-const ROUTE_CACHE_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
  * Remembers whether a script needs only the slot of its declared keys (`singleSlot`) or several slots
@@ -50,7 +48,8 @@ const ROUTE_CACHE_BYTES_MAX = 16 * 1024 * 1024;
  */
 class ScriptRouteCache {
   private readonly routes = new Map<string, 'singleSlot' | 'crossSlot'>();
-  private namesBytes = 0;
+
+  constructor(private readonly account: MemoryAccount) {}
 
   get(name: string): 'singleSlot' | 'crossSlot' | undefined {
     return this.routes.get(name);
@@ -61,22 +60,22 @@ class ScriptRouteCache {
    * arguments, but running across slots costs little more.
    */
   set(name: string, route: 'singleSlot' | 'crossSlot'): void {
-    if (this.routes.size >= ROUTE_CACHE_ENTRIES_MAX || this.namesBytes > ROUTE_CACHE_BYTES_MAX) {
+    if (this.routes.size >= ROUTE_CACHE_ENTRIES_MAX || this.account.isOverLimit) {
       this.routes.clear();
-      this.namesBytes = 0;
+      this.account.set(0);
     }
     const cached = this.routes.get(name);
-    if (cached === undefined) this.namesBytes += name.length;
+    if (cached === undefined) this.account.add(name.length);
     if (cached !== 'crossSlot') this.routes.set(name, route);
   }
 }
 
 export class ScriptManager {
-  readonly routes = new ScriptRouteCache();
+  readonly routes: ScriptRouteCache;
   private queue: SessionQueue | undefined;
   /** Script texts from clients, by digest, least recently used first. */
   private readonly texts = new Map<string, Buffer>();
-  private textBytes = 0;
+  private readonly textAccount: MemoryAccount;
   /**
    * The most recently used text. Most clients repeat one script, and hashing it costs more than routing it.
    */
@@ -92,11 +91,17 @@ export class ScriptManager {
   private readonly syncedLibraries = new Map<number, Buffer>();
 
   /** `createQueue` creates a request queue that only this class uses. */
-  constructor(private readonly createQueue: () => SessionQueue) {}
+  constructor(
+    memory: MemoryTree,
+    private readonly createQueue: () => SessionQueue,
+  ) {
+    this.routes = new ScriptRouteCache(memory.scriptRoutes);
+    this.textAccount = memory.scriptTexts;
+  }
 
   /** Number and total size of the cached script texts. */
   get cacheStats(): { readonly count: number; readonly bytes: number } {
-    return { count: this.texts.size, bytes: this.textBytes };
+    return { count: this.texts.size, bytes: this.textAccount.usedBytes };
   }
 
   /**
@@ -188,20 +193,16 @@ export class ScriptManager {
     if (this.lastText?.equals(text)) return;
     const digest = sha1Hex(text);
     const cached = this.texts.get(digest);
-    if (cached === undefined) this.textBytes += text.length;
+    if (cached === undefined) this.textAccount.add(text.length);
     this.texts.delete(digest);
     // Copy the text, because the request's buffer may be a slice of a much larger one.
     this.lastText = cached ?? Buffer.from(text);
     this.texts.set(digest, this.lastText);
     for (const [oldest, { length }] of this.texts) {
-      if (this.textBytes <= TEXT_BYTES_MAX) break;
+      if (!this.textAccount.isOverLimit) break;
       this.texts.delete(oldest);
-      this.textBytes -= length;
+      this.textAccount.add(-length);
     }
-    const { textBytes } = this;
-    invariant(textBytes >= 0 && textBytes <= TEXT_BYTES_MAX, 'script cache byte count is out of range', {
-      textBytes,
-    });
   }
 
   /**
@@ -216,7 +217,7 @@ export class ScriptManager {
   private clearCache(): void {
     this.lastText = undefined;
     this.texts.clear();
-    this.textBytes = 0;
+    this.textAccount.set(0);
     this.loaded.clear();
     this.loadAttempted.clear();
   }

@@ -5,7 +5,7 @@
 
 import type { Mismatch } from '../../cluster/consistency.js';
 import type { NodeReport, PlacementClient, ReplicaReport } from '../../cluster/topology.js';
-import type { Env, Timer } from '../../runtime/env.js';
+import { type Env, every, type Timer } from '../../runtime/env.js';
 import { formatInterval } from '../../slot/model/position.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -64,14 +64,9 @@ export class Reporter {
 
   start(): void {
     this.sizes.start();
-    this.schedulePeriodicReport();
-  }
-
-  private schedulePeriodicReport(): void {
-    this.timer = this.env.after(this.intervalMs, () => {
+    this.timer = every(this.env, this.intervalMs, () => {
       this.deps.node.health.sample();
       this.report();
-      this.schedulePeriodicReport();
     });
   }
 

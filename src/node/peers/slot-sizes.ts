@@ -4,7 +4,9 @@
  * hash, it also computes the key at which to split the slot. Replicas are measured periodically, one at a
  * time. A value may be stale, and nothing waits for a new one. A split or merge invalidates the value.
  */
-import type { Env, Timer } from '../../runtime/env.js';
+import type { Env } from '../../runtime/env.js';
+import type { Job } from '../../runtime/jobs/job.js';
+import { RecurringJob } from '../../runtime/jobs/recurring-job.js';
 import { stateRange } from '../../slot/model/key-encoding.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -19,6 +21,10 @@ const MEASURE_INTERVAL_MS = 30_000;
 const FIRST_MEASURE_DELAY_MS = 1000;
 /** Only a compaction changes the size of a slot without writes, so a round measures at most this many of them. */
 const IDLE_SLOTS_PER_ROUND = 128;
+/** A size costs little, but a step is charged for its wait. A split key is a step of its own. */
+const SIZES_PER_STEP = 32;
+/** Automatic splits wait for this job. */
+const JOB = { kind: 'measurement', subject: 'slot sizes', urgentAfterMs: 1000 } as const;
 /** Sizes are rounded to a multiple of this. */
 const ROUNDING_BYTES = 64 * 1024;
 
@@ -36,28 +42,31 @@ export class SlotSizes {
     SlotSize & { stateId: number; stored: NodeSlot['stored'] }
   >();
   private round = 0;
-  private timer: Timer | undefined;
-  private earlyTimer: Timer | undefined;
+  private readonly periodic: RecurringJob;
+  private readonly early: RecurringJob;
+  private isEarlyPending = false;
+  private isClosed = false;
 
   constructor(
     private readonly env: Env,
     private readonly replicas: Pick<Replicas, 'all'>,
     private readonly engine: Pick<Engine, 'iterate' | 'approximateSize'>,
     private readonly onMeasured: (slot: NodeSlot) => void = () => {},
-  ) {}
+  ) {
+    const warn = (why: unknown): void => this.warn({ why });
+    const measureRound = (job: Job) => this.measure(this.nextRound(), job).finally(() => this.start());
+    this.periodic = new RecurringJob(env, JOB, measureRound, warn);
+    this.early = new RecurringJob(env, JOB, (job) => this.measureNew(job), warn);
+  }
 
   start(): void {
-    this.timer = this.env.after(MEASURE_INTERVAL_MS, () => {
-      void this.measure(this.nextRound()).finally(() => {
-        if (this.timer !== undefined) this.start();
-      });
-    });
+    this.periodic.wakeAfter(MEASURE_INTERVAL_MS);
   }
 
   close(): void {
-    this.timer?.cancel();
-    this.earlyTimer?.cancel();
-    this.timer = undefined;
+    this.isClosed = true;
+    void this.periodic.close();
+    void this.early.close();
   }
 
   get(slot: NodeSlot): SlotSize {
@@ -89,34 +98,36 @@ export class SlotSizes {
   }
 
   private measureSoon(): void {
-    this.earlyTimer ??= this.env.after(FIRST_MEASURE_DELAY_MS, () => {
-      const isNew = (slot: NodeSlot): boolean =>
-        slot.state.order.isByRange && this.cachedSize(slot) === undefined;
-      const slots = [...this.replicas.all].filter(isNew);
-      void this.measure(slots).finally(() => {
-        this.earlyTimer = undefined;
-      });
-    });
+    if (!this.isEarlyPending) this.early.wakeAfter(FIRST_MEASURE_DELAY_MS);
+    this.isEarlyPending = true;
   }
 
-  private async measure(slots: readonly NodeSlot[]): Promise<void> {
-    for (const slot of slots) {
-      if (this.timer === undefined) return;
+  private async measureNew(job: Job): Promise<void> {
+    const isNew = (slot: NodeSlot): boolean =>
+      slot.state.order.isByRange && this.cachedSize(slot) === undefined;
+    await this.measure([...this.replicas.all].filter(isNew), job);
+    this.isEarlyPending = false;
+  }
+
+  private async measure(slots: readonly NodeSlot[], job: Job): Promise<void> {
+    for (const [at, slot] of slots.entries()) {
+      if (this.isClosed) return;
+      if (slot.isClosed) continue;
       const { stateId } = slot.state;
       try {
         this.sizes.set(slot, { stateId, stored: slot.stored, ...(await this.measureSlot(slot)) });
         this.onMeasured(slot);
-      } catch (error) {
-        // Do not warn during shutdown, when the engine is closed and sizes are no longer needed.
-        const { groupId, slot: slotNumber } = slot.descriptor;
-        if (this.timer !== undefined)
-          this.env.log.warn('failed to measure the size of a slot', {
-            groupId,
-            slot: slotNumber,
-            why: error,
-          });
+      } catch (why) {
+        this.warn({ groupId: slot.descriptor.groupId, slot: slot.descriptor.slot, why });
       }
+      job.progress(at + 1, slots.length);
+      if (this.sizes.get(slot)?.cutAt !== undefined || job.done % SIZES_PER_STEP === 0) await job.yield();
     }
+  }
+
+  /** During shutdown, the engine is closed and sizes are no longer needed. */
+  private warn(fields: Readonly<Record<string, unknown>>): void {
+    if (!this.isClosed) this.env.log.warn('failed to measure the size of a slot', fields);
   }
 
   private async measureSlot({ isLeader, state }: NodeSlot): Promise<SlotSize> {

@@ -1,26 +1,20 @@
 /**
  * The wire encoding of the message with which a node tells its peers the sizes of the slots that it leads in tables
  * with a size limit (`node/limits/size-limits.ts`). It travels on the control stream.
- *
- * The message is `u8 0x57`, followed by `varint groupId | varint measuredBytes | varint keys | varint bytes |
- * varint term | string range | varint count` and `count` times `varint coldness | varint keys | varint bytes` for each
- * slot. Below feature level 8, the tag is 0x55 and each slot ends after `keys`.
  */
 
 import { MEASURED_USAGE_LEVEL } from '../../cluster/features.js';
-import { tagOf } from '../../cluster/peer-messages.js';
-import { ByteReader, ByteWriter } from '../../util/bytes.js';
+import { identifyMessage, messageCodec } from '../../cluster/peer-messages.js';
+import { latin1, list, struct, type ValueOf, varint } from '../../util/layout.js';
 
-const SHORT_USAGE_TAG = tagOf('shortUsage');
-const USAGE_TAG = tagOf('usage');
+const BAND = struct({ coldness: varint, keys: varint, bytes: varint });
+const SHORT_FIELDS = { groupId: varint, measuredBytes: varint, keys: varint };
+const REPORT = struct({ ...SHORT_FIELDS, bytes: varint, term: varint, range: latin1, bands: list(BAND) });
+const [encodeShort, decodeShort] = messageCodec('shortUsage', list(struct(SHORT_FIELDS), 'untilEnd'));
+const [encode, decode] = messageCodec('usage', list(REPORT, 'untilEnd'));
 
-/** A quantile of the keys that a slot may evict, estimated from a sample. */
-export interface ColdnessBand {
-  /** That of the band's warmest key. */
-  readonly coldness: number;
-  readonly keys: number;
-  readonly bytes: number;
-}
+/** A quantile of the keys that a slot may evict, estimated from a sample. Its coldness is that of its warmest key. */
+export type ColdnessBand = ValueOf<typeof BAND>;
 
 export interface SlotUsageReport {
   readonly groupId: number;
@@ -37,41 +31,16 @@ export interface SlotUsageReport {
 }
 
 export function encodeUsageMessage(reports: readonly SlotUsageReport[], featureLevel: number): Buffer {
-  const isShort = featureLevel < MEASURED_USAGE_LEVEL;
-  const out = new ByteWriter().u8(isShort ? SHORT_USAGE_TAG : USAGE_TAG);
-  for (const { groupId, measuredBytes, keys, bytes, term, range = '', bands = [] } of reports) {
-    out.varint(groupId).varint(measuredBytes).varint(keys);
-    if (isShort) continue;
-    out.varint(bytes).varint(term).latin1(range).varint(bands.length);
-    for (const band of bands) out.varint(band.coldness).varint(band.keys).varint(band.bytes);
-  }
-  return out.finish();
+  if (featureLevel < MEASURED_USAGE_LEVEL) return encodeShort(reports);
+  return encode(reports.map(({ range = '', bands = [], ...sizes }) => ({ ...sizes, range, bands })));
 }
 
 export function decodeUsageMessage(message: Buffer): readonly SlotUsageReport[] {
-  const tag = message[0];
-  const input = new ByteReader(message, 1);
-  const reports: SlotUsageReport[] = [];
-  while (input.remaining > 0) {
-    const head = { groupId: input.varint(), measuredBytes: input.varint(), keys: input.varint() };
-    reports.push(
-      tag === USAGE_TAG
-        ? {
-            ...head,
-            bytes: input.varint(),
-            term: input.varint(),
-            range: input.latin1(),
-            bands: decodeBands(input),
-          }
-        : { ...head, bytes: head.measuredBytes, term: 0, range: undefined },
-    );
-  }
-  return reports;
-}
-
-function decodeBands(input: ByteReader): readonly ColdnessBand[] {
-  const bands: ColdnessBand[] = [];
-  for (let left = input.varint(); left > 0; left--)
-    bands.push({ coldness: input.varint(), keys: input.varint(), bytes: input.varint() });
-  return bands;
+  if (identifyMessage('control', message) === 'usage') return decode(message);
+  return decodeShort(message).map((report) => ({
+    ...report,
+    bytes: report.measuredBytes,
+    term: 0,
+    range: undefined,
+  }));
 }

@@ -3,6 +3,7 @@ import { MemoryAccount } from './account.js';
 
 const SCRIPTS_BYTES_MAX = 64 * 1024 * 1024;
 const SCRIPT_CACHE_BYTES_MAX = 64 * 1024 * 1024;
+const SCRIPT_TEXTS_BYTES_MAX = 16 * 1024 * 1024;
 const PUBSUB_BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface AccountStatus {
@@ -25,6 +26,8 @@ export class MemoryTree {
   readonly raftLog = new MemoryAccount('raft-log', this.root);
   readonly scripts = new MemoryAccount('scripts', this.root, SCRIPTS_BYTES_MAX);
   readonly scriptCache = new MemoryAccount('script-cache', this.root, SCRIPT_CACHE_BYTES_MAX);
+  readonly scriptTexts = new MemoryAccount('script-texts', this.root, SCRIPT_TEXTS_BYTES_MAX);
+  readonly scriptRoutes = new MemoryAccount('script-routes', this.root, SCRIPT_TEXTS_BYTES_MAX);
   readonly vectorIndexes = new MemoryAccount('vector-indexes', this.root);
   readonly accessHistory = new MemoryAccount('access-history', this.root);
   readonly retainedReplies = new MemoryAccount('retained-replies', this.root);
