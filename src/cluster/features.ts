@@ -69,6 +69,8 @@ export const SCRIPT_LEVEL_CHECK_LEVEL = 7;
  * check.
  */
 export const CONSISTENCY_CHECK_LEVEL = 7;
+/** From this level on, the consistency check hashes with XXH3 instead of SHA-256. */
+export const FAST_DIGEST_LEVEL = 8;
 /** Nodes below this level cannot receive a new CA from `talus ca rotate`. */
 export const CA_ROTATION_LEVEL = 7;
 /**

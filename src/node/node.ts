@@ -238,7 +238,7 @@ export class Node implements SessionDeps {
         this.onStateChanged(slot);
         observer.snapshotInstalled?.(slot);
       },
-      digestDue: (slot, command) => this.checker.digests.entryApplied(slot, command),
+      digestDue: (slot, step) => this.checker.digests.entryApplied(slot, step),
       stateMachineFor: (scope) => this.view.costs.instrument(stateMachine, scope),
       onLeaderDiscovered: (groupId, leader) => this.leaders.update(groupId, leader),
       channels: () => this.pubsub,

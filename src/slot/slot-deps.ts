@@ -14,7 +14,7 @@ import type { AsyncEvent } from './async/early-apply.js';
 import type { BlockedClientNotifier } from './blocked/blocked-clients.js';
 import type { Checkpointer } from './checkpoint/checkpointer.js';
 import type { ClusterTime } from './model/cluster-time.js';
-import type { DigestCommand } from './model/internal-commands.js';
+import type { DigestStep } from './model/internal-commands.js';
 import type { RequestBody } from './model/request-body.js';
 import type { StateMachine } from './model/state-machine.js';
 import type { Notice } from './model/txn.js';
@@ -169,7 +169,7 @@ export type SlotEvent =
    * A digest entry, which asks each replica to hash its data for a consistency check, has just been applied.
    * With asynchronous replication it may not be committed yet.
    */
-  | { readonly kind: 'digestDue'; readonly command: DigestCommand }
+  | { readonly kind: 'digestDue'; readonly step: DigestStep }
   | AsyncEvent
   /** A read has met corrupt data. The replica can continue without it. */
   | { readonly kind: 'unreadable'; readonly error: Error }

@@ -42,6 +42,7 @@ import { campaignRank } from './campaign-order.js';
 import { Freezer } from './checkpoint/freezer.js';
 import type { StoredState } from './checkpoint/stored-states.js';
 import { LogRetention, TailExpiry } from './log-compaction.js';
+import { digestStepOf } from './model/log-entry.js';
 import {
   initialConfiguration,
   lostAckedEntryError,
@@ -591,9 +592,8 @@ export class Slot<R>
       this.unreadable.skippedIndex = entry.index;
       void this.disks.checkpointer.runRound();
     }
-    const first = execution?.entry.bodies[0];
-    if (first?.kind === 'step' && first.command.kind === 'digest')
-      this.report({ kind: 'digestDue', command: first.command });
+    const step = execution && digestStepOf(execution.entry);
+    if (step !== undefined) this.report({ kind: 'digestDue', step });
     if (execution?.entry.receipts !== undefined)
       this.outcomes?.onApplied({ index: entry.index, term: entry.term }, execution);
     this.serving.onEntryApplied(entry, execution);

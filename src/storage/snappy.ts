@@ -137,7 +137,7 @@ export function decompressSnappy(
     filled += length;
   }
   assertValid(filled === total || filled >= prefixBytes);
-  return out.subarray(0, filled);
+  return filled === out.length ? out : out.subarray(0, filled);
 }
 
 /** Returns true if the element of three bytes at `at` equals the one before it. */

@@ -46,15 +46,24 @@ function checkpoint(replica: StateHarness): Promise<void> {
   return replica.tasks.until(replica.checkpointer.runRound());
 }
 
-function digest(replica: StateHarness, from = START, bytes = EVERYTHING): Promise<DigestResult> {
-  return replica.tasks.until(digestRange(replica.engine, replica.state, { from, bytes }));
+function digest(
+  replica: StateHarness,
+  from = START,
+  bytes = EVERYTHING,
+  featureLevel = FEATURE_LEVEL,
+): Promise<DigestResult> {
+  return replica.tasks.until(digestRange(replica.engine, replica.state, { from, bytes, featureLevel }));
 }
 
 /** Returns the digests of a complete pass. */
-async function pass(replica: StateHarness, bytes: number): Promise<readonly RangeDigest[]> {
+async function pass(
+  replica: StateHarness,
+  bytes: number,
+  level = FEATURE_LEVEL,
+): Promise<readonly RangeDigest[]> {
   const digests: RangeDigest[] = [];
   for (let from: RowCursor | undefined = START; from !== undefined; from = digests.at(-1)!.next) {
-    const result = await digest(replica, from, bytes);
+    const result = await digest(replica, from, bytes, level);
     assert.ok(result.kind === 'digest', result.kind);
     digests.push(result);
   }
@@ -88,7 +97,7 @@ for (const [name, generate, isByRange] of [
       if (random.below(3) === 0) await checkpoint(restarting);
       if (random.below(30) === 0) await restarting.restart(true);
       if (random.below(3) === 0) restarting.state.evict(0);
-      const step = { from, bytes: 1 + random.below(8000) };
+      const step = { from, bytes: 1 + random.below(8000), featureLevel: FEATURE_LEVEL };
       const pending = replicas.map(({ engine, state }) => digestRange(engine, state, step));
       const entry = entryOf(writes.slice(at, at + 4), START_MS + 100 * at);
       for (const replica of replicas) await replica.append(entry);
@@ -197,7 +206,11 @@ test('a huge value is checked in bounded steps, each row once, and nothing is lo
 
 test('there is no digest if a later checkpoint begins during the read', async () => {
   const replica = await replicaWithData();
-  const result = digestRange(replica.engine, replica.state, { from: START, bytes: EVERYTHING });
+  const result = digestRange(replica.engine, replica.state, {
+    from: START,
+    bytes: EVERYTHING,
+    featureLevel: FEATURE_LEVEL,
+  });
   await write(replica, ['set plain other']);
   replica.state.buffer.freeze();
   assert.deepEqual(await replica.tasks.until(result), { kind: 'skipped' });
@@ -207,16 +220,20 @@ test('a checkpoint without changes does not invalidate a digest', async () => {
   const replica = await replicaWithData();
   await replica.tasks.until(replica.checkpointer.runRound());
   const [expected] = await pass(replica, EVERYTHING);
-  const result = digestRange(replica.engine, replica.state, { from: START, bytes: EVERYTHING });
+  const result = digestRange(replica.engine, replica.state, {
+    from: START,
+    bytes: EVERYTHING,
+    featureLevel: FEATURE_LEVEL,
+  });
   replica.state.buffer.freeze();
   assert.deepEqual(await replica.tasks.until(result), expected);
 });
 
 test('digests stay the same across releases, which compare them with each other during an upgrade', async () => {
   // The level is fixed, because a later level may store the same writes differently.
-  const steps = await pass(await replicaWithData(6), 4000);
-  assert.deepEqual(
-    steps.map(({ hash, rows }) => `${rows} ${hash.slice(0, 16)}`),
-    ['13 f82c7da519fdf342', '11 8ddc5f2fef04ae72'],
-  );
+  const replica = await replicaWithData(6);
+  const hashesAt = async (level: number) =>
+    (await pass(replica, 4000, level)).map(({ hash, rows }) => `${rows} ${hash.slice(0, 16)}`);
+  assert.deepEqual(await hashesAt(7), ['13 f82c7da519fdf342', '11 8ddc5f2fef04ae72']);
+  assert.deepEqual(await hashesAt(8), ['13 ec938ef7013bedf1', '11 d9f3b3b3b17f7d8c']);
 });

@@ -1,7 +1,9 @@
 /** The replica consistency check covers the postings, whether or not they have been checkpointed. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NEW_PASS, type RowCursor } from '../../src/cluster/consistency.js';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { digestRange, type RangeDigest } from '../../src/node/consistency/digest.js';
 import { postingRange } from '../../src/slot/model/secondary-index.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
@@ -28,7 +30,9 @@ test('the digest is the same before and after a checkpoint, and changes with any
     const pass = async (): Promise<RangeDigest[]> => {
       const digests: RangeDigest[] = [];
       for (let from: RowCursor | undefined = NEW_PASS; from !== undefined; from = digests.at(-1)!.next) {
-        const result = await settle(digestRange(engine, state, { from, bytes: 2000 }));
+        const result = await settle(
+          digestRange(engine, state, { from, bytes: 2000, featureLevel: FEATURE_LEVEL }),
+        );
         assert.ok(result.kind === 'digest');
         digests.push(result);
       }

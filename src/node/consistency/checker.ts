@@ -144,9 +144,6 @@ export class ConsistencyChecker {
     this.digests.request(slot, round.entry, (result) => {
       if (result.kind === 'digest') ownDigest = result;
       round.add(memberId, result);
-      // Followers of an idle slot would otherwise learn of the commit only with the next heartbeat.
-      slot.raft.announceCommit();
-      if (!slot.isClosed) slot.wake();
     });
     await round.ended;
     this.rounds.delete(groupId);

@@ -24,8 +24,10 @@
  * the hashed bytes requires a new feature level (the cluster-wide version that gates new behavior).
  */
 import { createHash } from 'node:crypto';
+import { xxh3 } from '@node-rs/xxhash';
 import type { RowCursor } from '../../cluster/consistency.js';
-import type { DigestCommand } from '../../slot/model/internal-commands.js';
+import { FAST_DIGEST_LEVEL } from '../../cluster/features.js';
+import type { DigestStep } from '../../slot/model/internal-commands.js';
 import {
   expiryRange,
   internalRange,
@@ -64,7 +66,7 @@ import { ByteWriter, FormatError } from '../../util/bytes.js';
 
 export interface RangeDigest {
   readonly kind: 'digest';
-  /** SHA-256, in hex. */
+  /** In hex. */
   readonly hash: string;
   /** The start of the next range, or undefined at the end of the slot. */
   readonly next: RowCursor | undefined;
@@ -98,7 +100,7 @@ export const SKIPPED = { kind: 'skipped' } as const;
 export async function digestRange(
   engine: Pick<Engine, 'iterate'>,
   state: SlotState,
-  step: Pick<DigestCommand, 'from' | 'bytes'>,
+  step: DigestStep,
 ): Promise<DigestResult> {
   const buffer = state.buffer.snapshot();
   const result = await new RangeHasher({ engine, buffer }, state, step)
@@ -110,13 +112,19 @@ export async function digestRange(
   return buffer.isValid() ? result : SKIPPED;
 }
 
+/** The check looks for accidents, so the hash need not be cryptographic. */
+interface Hasher {
+  update(bytes: Buffer): Hasher;
+  digest(): Buffer | bigint;
+}
+
 class RangeHasher {
   private readonly stateId: number;
   private readonly keyCount: number;
   /** False if the slot has never had a secondary index, and therefore has no postings. */
   private readonly hasIndexes: boolean;
   private readonly cursor: RowCursor;
-  private readonly sha256 = createHash('sha256');
+  private readonly hasher: Hasher;
   private readonly hashInput = new ByteWriter(HASH_BUFFER_BYTES);
   private budget: number;
   private rows = 0;
@@ -125,8 +133,9 @@ class RangeHasher {
   constructor(
     private readonly source: RowSource & { readonly buffer: BufferSnapshot },
     state: SlotState,
-    { from, bytes }: Pick<DigestCommand, 'from' | 'bytes'>,
+    { from, bytes, featureLevel }: DigestStep,
   ) {
+    this.hasher = featureLevel >= FAST_DIGEST_LEVEL ? xxh3.Xxh3.withSeed() : createHash('sha256');
     this.stateId = state.stateId;
     this.keyCount = state.keys;
     this.hasIndexes = state.internal.get(INDEX_RECORD) !== undefined;
@@ -145,7 +154,8 @@ class RangeHasher {
       (this.hasIndexes ? await this.hashArea(postingRange(stateId), POSTINGS) : undefined) ??
       (await this.hashArea(internalRange(stateId), INTERNAL));
     if (next === undefined) this.hashInput.varint(this.keyCount);
-    const hash = this.sha256.update(this.hashInput.finish()).digest('hex');
+    const digest = this.hasher.update(this.hashInput.finish()).digest();
+    const hash = typeof digest === 'bigint' ? digest.toString(16).padStart(16, '0') : digest.toString('hex');
     return { kind: 'digest', hash, next, rows: this.rows, bytes: this.bytes };
   }
 
@@ -218,7 +228,7 @@ class RangeHasher {
   private hash(key: Buffer, value: Buffer): void {
     this.hashInput.bytes(keyWithoutState(key)).bytes(value);
     if (this.hashInput.length < 0.8 * HASH_BUFFER_BYTES) return;
-    this.sha256.update(this.hashInput.take());
+    this.hasher.update(this.hashInput.take());
   }
 
   /** Charges a row to the budget. Returns false once the budget is used up. */

@@ -10,7 +10,7 @@
  * interrupted checkpoint wrote for later entries (`slot/checkpoint/checkpoint-batch.ts`).
  */
 import type { LogPosition } from '../../slot/apply/applier.js';
-import type { DigestCommand } from '../../slot/model/internal-commands.js';
+import type { DigestStep } from '../../slot/model/internal-commands.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { CheckerDeps } from './deps.js';
 import { type DigestResult, digestRange, SKIPPED } from './digest.js';
@@ -26,7 +26,7 @@ export class LocalDigests {
   /** The latest digest of each replica. */
   private readonly latest = new WeakMap<
     NodeSlot,
-    LogPosition & { readonly step: DigestCommand; readonly result: Promise<DigestResult> }
+    LogPosition & { readonly step: DigestStep; readonly result: Promise<DigestResult> }
   >();
   /** For each replica, the latest request for an entry that the replica has not applied yet. */
   private readonly pendingRequests = new WeakMap<
@@ -48,11 +48,14 @@ export class LocalDigests {
    * Starts computing the digest. Called after the replica has applied a digest entry and before it applies
    * the next entry.
    */
-  entryApplied(slot: NodeSlot, step: DigestCommand): void {
+  entryApplied(slot: NodeSlot, step: DigestStep): void {
     const { index, term } = slot.appliedPosition;
     const shouldCompute = term === slot.raft.term && !this.computing.has(slot);
     const result = shouldCompute ? this.compute(slot, step) : Promise.resolve(SKIPPED);
     this.latest.set(slot, { index, term, step, result });
+    // Followers of an idle slot would otherwise learn of the commit only with the next heartbeat.
+    slot.raft.announceCommit();
+    slot.wake();
     const pending = this.pendingRequests.get(slot);
     if (pending === undefined || pending.index > index) return;
     this.pendingRequests.delete(slot);
@@ -75,7 +78,7 @@ export class LocalDigests {
     else this.pendingRequests.set(slot, { index, term, onResult });
   }
 
-  private async compute(slot: NodeSlot, step: DigestCommand): Promise<DigestResult> {
+  private async compute(slot: NodeSlot, step: DigestStep): Promise<DigestResult> {
     const { env, engine, node } = this.deps;
     this.computing.add(slot);
     try {

@@ -10,7 +10,7 @@ import type { Waiter } from '../../slot/blocked/blocked-clients.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import type { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
 import type { ClusterTime } from '../../slot/model/cluster-time.js';
-import type { DigestCommand } from '../../slot/model/internal-commands.js';
+import type { DigestStep } from '../../slot/model/internal-commands.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
 import type { RaftScheduler } from '../../slot/raft-scheduler.js';
 import type { SlotRequest } from '../../slot/requests/request.js';
@@ -61,7 +61,7 @@ export interface ReplicaHooks {
    * Tells the peers that a long-running command will prevent this node from sending heartbeats for `forMs`.
    */
   readonly announceBusy: (forMs: number) => void;
-  readonly digestDue: (slot: NodeSlot, command: DigestCommand) => void;
+  readonly digestDue: (slot: NodeSlot, step: DigestStep) => void;
   readonly distTxns: () => DistTxnDriver;
 }
 

@@ -205,7 +205,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
       case 'handoverDue':
         return this.splitMergeApplier.apply(slot);
       case 'digestDue':
-        return this.deps.digestDue(slot, event.command);
+        return this.deps.digestDue(slot, event.step);
       case 'writesLost':
         return this.lostWriteStats.onWritesLost(slot, event.count);
       case 'rolledBack':

@@ -189,6 +189,11 @@ export interface DigestCommand {
   readonly bytes: number;
 }
 
+/** A digest command, with the feature level of its log entry. */
+export interface DigestStep extends Pick<DigestCommand, 'from' | 'bytes'> {
+  readonly featureLevel: number;
+}
+
 /** Deletes keys because their table has reached its size limit. Keys that a transaction has locked are skipped. */
 export interface EvictCommand {
   readonly kind: 'evict';

@@ -18,7 +18,9 @@
  * `featureLevel` is the cluster's feature level when the entry was proposed. It lets replicas of different
  * releases apply the entry identically.
  */
+
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import type { DigestStep } from './internal-commands.js';
 import { decodeArgv, decodeList, encodeArgv } from './list-codec.js';
 import { decodeReceipts, encodeReceipts, maxReceiptBytes, type Receipt } from './receipts.js';
 import type { RequestBody } from './request-body.js';
@@ -118,4 +120,12 @@ function decodeRequestBody(input: ByteReader): RequestBody {
   const kind = input.u8();
   if (kind > 1) throw new FormatError(`unknown request body kind ${kind}`);
   return bodyFromCommands(kind === 1 ? 'atomic' : 'pipelined', decodeList(input, decodeArgv));
+}
+
+/** Returns what to hash, if this is an entry of the consistency check. */
+export function digestStepOf({ bodies, featureLevel }: CommandEntry): DigestStep | undefined {
+  const first = bodies[0];
+  return first?.kind === 'step' && first.command.kind === 'digest'
+    ? { ...first.command, featureLevel }
+    : undefined;
 }

@@ -126,7 +126,7 @@ export class Block {
     const end = extent.position + ROW_OVERHEAD_BYTES + key.length + extent.valueBytes;
     const rows = this.isLegacy
       ? undefined
-      : decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, end, scratchFor);
+      : new ByteReader(decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, end, scratchFor));
     return this.slice(key, extent, rows);
   }
 
@@ -134,11 +134,13 @@ export class Block {
   values(wanted: readonly { readonly key: Buffer; readonly pointer: ValueExtent }[]): Buffer[] {
     if (wanted.length === 1 || this.isLegacy)
       return wanted.map(({ key, pointer }) => this.value(key, pointer));
-    const rows = decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, Infinity, allocateShortLived);
+    const rows = new ByteReader(
+      decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, Infinity, allocateShortLived),
+    );
     return wanted.map(({ key, pointer }) => this.slice(key, pointer, rows));
   }
 
-  private slice(key: Buffer, { position, valueBytes }: ValueExtent, rows: Buffer | undefined): Buffer {
+  private slice(key: Buffer, { position, valueBytes }: ValueExtent, rows: ByteReader | undefined): Buffer {
     const found = rows === undefined ? this.legacyValue(key, position) : this.find(rows, key, position);
     if (found?.length !== valueBytes)
       throw corruptBlock(
@@ -148,11 +150,11 @@ export class Block {
     return found;
   }
 
-  private find(rows: Buffer, key: Buffer, position: number): Buffer | undefined {
+  private find(input: ByteReader, key: Buffer, position: number): Buffer | undefined {
     try {
-      const input = new ByteReader(rows, position);
+      input.position = position;
       if (input.varint() !== key.length) return undefined;
-      for (let at = 0; at < key.length; at++) if (rows[input.position++] !== key[at]) return undefined;
+      for (let at = 0; at < key.length; at++) if (input.u8() !== key[at]) return undefined;
       return input.bytes();
     } catch (error) {
       if (error instanceof FormatError) return undefined;

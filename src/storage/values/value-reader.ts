@@ -5,6 +5,7 @@
  * starts over.
  */
 
+import { Slicer } from '../../util/bytes.js';
 import { CorruptionError, catchCorruption } from '../corruption.js';
 import type { Engine, EngineIterator, EngineRange, EngineRow, ReadOptions } from '../engine/engine.js';
 import { rangeAfter } from '../engine/rows.js';
@@ -154,11 +155,12 @@ export class ValueReader {
     const length = endOf(run.at(-1)![0]!.pointer) - offset;
     try {
       const bytes = this.deps.readInline?.(() => this.files.reader.readNow(file, offset, length));
-      if (bytes === undefined) return false;
+      if (bytes?.length !== length) return false;
+      const blocks = new Slicer(bytes);
       for (const read of run) {
         const { pointer } = read[0]!;
         copyValues(
-          new Block(bytes.subarray(pointer.offset - offset, endOf(pointer) - offset), pointer),
+          new Block(blocks.slice(pointer.offset - offset, pointer.blockBytes), pointer),
           read,
           values,
         );
