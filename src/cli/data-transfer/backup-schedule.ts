@@ -148,18 +148,17 @@ async function planBackupService(
   node: NodePaths | undefined,
 ): Promise<BackupService> {
   const { location } = schedule;
-  const { uid, gid } = ownerOf(node);
-  const variables = {
-    ...backupVariables(location, options, process.env),
-    ...(node === undefined && (await workingDirectoryVariables(options))),
-    ...(node && { TALUS_DATA_DIR: node.directory }),
+  const given = backupVariables(location, options, process.env);
+  const found: Record<string, string> = node ? { TALUS_DATA_DIR: node.directory } : await workingDirectoryVariables(options);
+  const { uid, gid } = ownerOf(node?.nodePem ?? found.TALUS_CLUSTER_TOKEN_FILE);
+  const variables = { ...given, ...found,
     HOME: homeOf(uid) ?? '/',
   };
   const command = [...TALUS_COMMAND, 'backup', 'schedule', ...scheduleArgs(schedule), '--check'];
   const created = isAbsolute(location) ? createDirectories(location) : [];
   try {
     for (const directory of created) chownSync(directory, uid, gid);
-    const account = chooseAccount(node, (candidate) => {
+    const account = chooseAccount({ uid, gid }, (candidate) => {
       const failure = tryRunAs(candidate, command, variables);
       return failure && `cannot take a backup: ${failure}`;
     });

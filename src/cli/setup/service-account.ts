@@ -20,6 +20,8 @@ export interface ServiceAccount {
   readonly notes: readonly string[];
 }
 
+type Owner = Pick<ServiceAccount, 'uid' | 'gid'>;
+
 export const ROOT: ServiceAccount = { uid: 0, gid: 0, readsAllFiles: false, notes: [] };
 export const READ_ALL_FILES = 'CAP_DAC_READ_SEARCH';
 /** The command that starts Talus, independent of PATH. */
@@ -31,10 +33,9 @@ const TEST_RUN_TIMEOUT_MS = 60_000;
  * Returns the least privileged account that can run the service. Throws if the service would fail to start.
  */
 export function chooseAccount(
-  paths: NodePaths | undefined,
+  { uid, gid }: Owner,
   findProblem: (account: ServiceAccount) => string | undefined,
 ): ServiceAccount {
-  const { uid, gid } = ownerOf(paths);
   const unprivileged = { ...ROOT, uid, gid };
   if (!canRunAs(unprivileged))
     return {
@@ -53,9 +54,9 @@ export function chooseAccount(
   );
 }
 
-/** Returns the user who created the node, or root if there is none. */
-export function ownerOf(paths: NodePaths | undefined): Pick<ServiceAccount, 'uid' | 'gid'> {
-  return paths !== undefined && existsSync(paths.nodePem) ? statSync(paths.nodePem) : ROOT;
+/** Returns the user who created a node, given one of its credential files, or root if there is none. */
+export function ownerOf(path: string | undefined): Owner {
+  return path !== undefined && existsSync(path) ? statSync(path) : ROOT;
 }
 
 export function homeOf(uid: number | string): string | undefined {

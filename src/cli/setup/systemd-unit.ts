@@ -13,6 +13,7 @@ import { shellQuote } from '../common/shell-quote.js';
 import type { NodePaths } from '../config/node-directory.js';
 import {
   chooseAccount,
+  ownerOf,
   findDirectoryProblem,
   READ_ALL_FILES,
   ROOT,
@@ -28,7 +29,7 @@ export const UNIT_DIRECTORY = '/etc/systemd/system';
  */
 export function planService(paths: NodePaths): ServiceAccount {
   requireUnitDirectory('--service', sudoCommand(paths));
-  return chooseAccount(paths, (account) => findDirectoryProblem(account, paths));
+  return chooseAccount(ownerOf(paths.nodePem), (account) => findDirectoryProblem(account, paths));
 }
 
 /** Throws if units cannot be written. `asRoot` is the command to suggest to other users. */
