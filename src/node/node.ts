@@ -377,6 +377,7 @@ export class Node implements SessionDeps {
   }
 
   private async applyTopology(view: TopologyView): Promise<void> {
+    this.runtime.env.jobs.hasPeers = view.topology.nodes.length > 1;
     for (const component of this.components) component.topologyChanged?.(view);
     await this.replicas.applyTopology(view, this.nodeId);
     // A merge can restart a backfill without applying another entry.

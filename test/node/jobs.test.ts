@@ -74,6 +74,16 @@ test('urgent jobs get 5% of the time together, however many kinds there are', as
   await loop.assertShares(0.0125, 0.0125, 0.0125, 0.0125);
 });
 
+test('a node with peers guarantees half as much, but gives jobs the same spare time', async () => {
+  const loop = new Loop(1);
+  loop.env.jobs.hasPeers = true;
+  void loop.start({ kind: 'split', urgentAfterMs: 1000 });
+  await loop.assertShares(0.025);
+  loop.load = 0.2;
+  await loop.clock.pass(2000);
+  await loop.assertShares(0.3);
+});
+
 test('a job in debt does not starve the jobs that someone is waiting for', async () => {
   const loop = new Loop(0.3);
   void loop.start({ kind: 'split', urgentAfterMs: 1000 });

@@ -9,13 +9,15 @@ import { type JobClock, JobQueue, RECHECK_MS } from './job-queue.js';
 
 /** Jobs fill the event loop up to this utilization. Beyond it, requests would queue behind each other. */
 const UTILIZATION_TARGET = 0.5;
-/**
- * The fraction of the time that jobs get however busy the node is. Clients lose several times as much, because a
- * request passes through several nodes, and followers repeat what a job logs.
- */
+/** The fraction of the time that jobs get however busy the node is. */
 const SHARE_MIN = 0.02;
 /** The further fraction that all urgent jobs get together. */
 const URGENT_SHARE = 0.03;
+/**
+ * Scales both fractions on a node that has peers. Its clients lose several times its share, because a request passes
+ * through several nodes, and followers repeat what a job logs.
+ */
+const SCALE_WITH_PEERS = 0.5;
 /** A job in debt takes all the time that clients leave. Urgent jobs then get this fraction of its share, if that is more. */
 const URGENT_SHARE_OF_DEBT = 0.5;
 /** A node with fewer calls of `onClientWork`, as from a monitoring agent, counts as idle. */
@@ -38,6 +40,7 @@ export class JobScheduler {
   readonly queues = new Map<JobKind, JobQueue>();
   /** The fraction of the time that all jobs together may use, apart from urgency and debt. At 1, they never rest. */
   share = 1;
+  hasPeers = false;
   private requests = 0;
   private heldUntilMs = Number.NEGATIVE_INFINITY;
   private sampled = { atMs: Number.NEGATIVE_INFINITY, busyMs: 0 };
@@ -100,9 +103,13 @@ export class JobScheduler {
     return [...this.queues.values()].flatMap(({ jobs }) => [...jobs]);
   }
 
+  private get scale(): number {
+    return this.hasPeers ? SCALE_WITH_PEERS : 1;
+  }
+
   private shareFor({ spec: { kind }, debt }: Job): number {
     if (this.isIdle) return 1;
-    let [weights, urgencies, urgentShare] = [0, 0, URGENT_SHARE];
+    let [weights, urgencies, urgentShare] = [0, 0, this.scale * URGENT_SHARE];
     for (const [otherKind, other] of this.queues) {
       if (otherKind !== kind) {
         if (!other.isRunnable) continue;
@@ -125,9 +132,10 @@ export class JobScheduler {
     const spare = UTILIZATION_TARGET - (busyMs - this.sampled.busyMs) / elapsedMs;
     const isIdle = this.requests < IDLE_REQUESTS_PER_MS * elapsedMs;
     const change = isIdle ? 0.1 : spare * (spare < 0 ? 2 : 0.2);
-    if (change < 0 && this.share === SHARE_MIN) this.heldUntilMs = atMs + HOLD_MS;
+    const shareMin = this.scale * SHARE_MIN;
+    if (change < 0 && this.share === shareMin) this.heldUntilMs = atMs + HOLD_MS;
     const changeMs = change < 0 ? elapsedMs : Math.max(0, Math.min(elapsedMs, atMs - this.heldUntilMs));
-    this.share = Math.min(1, Math.max(SHARE_MIN, this.share + (change * changeMs) / RECHECK_MS));
+    this.share = Math.min(1, Math.max(shareMin, this.share + (change * changeMs) / RECHECK_MS));
     this.sampled = { atMs, busyMs };
     this.requests = 0;
     for (const queue of this.queues.values()) {
