@@ -75,7 +75,9 @@ assert.equal(shell('cat /run/calls'), 'enable talus-backup\ndaemon-reload\nresta
 assert.equal(JSON.parse(shell(`PATH=/run/bin:$PATH ${SCHEDULE} --json`)).schedules[0].everySeconds, 10);
 
 // The service for a local cluster runs as the user who started it.
-await start(`cd /home/alice; exec ${ALICE} start --manager --nodes 1 --port 7000 --pm-port 7900`).waitFor(/ready$/m);
+await start(`cd /home/alice; exec ${ALICE} start --manager --nodes 1 --port 7000 --pm-port 7900`).waitFor(
+  /ready$/m,
+);
 shell(`cd /home/alice; PATH=/run/bin:$PATH ${TALUS} backup schedule /mnt/local --pm 127.0.0.1:7900`);
 assert.equal(settingOf('talus-backup-2', 'User'), shell('id -u alice').trim());
 await runUntilBackedUp('talus-backup-2');

@@ -118,7 +118,9 @@ export class RemoteNode implements BackupNode {
   private readonly rethrow = (error: unknown): never => {
     const { code = status.UNKNOWN } = error as { readonly code?: number };
     if (code === status.UNAUTHENTICATED)
-      throw new Error('the nodes require the cluster token, which is missing or incorrect: specify it with --cluster-token-file');
+      throw new Error(
+        'the nodes require the cluster token, which is missing or incorrect: specify it with --cluster-token-file',
+      );
     if (code === status.UNIMPLEMENTED)
       throw new Error(
         `the node at ${this.address} runs an earlier version that does not support backups; upgrade all nodes first`,

@@ -149,11 +149,11 @@ async function planBackupService(
 ): Promise<BackupService> {
   const { location } = schedule;
   const given = backupVariables(location, options, process.env);
-  const found: Record<string, string> = node ? { TALUS_DATA_DIR: node.directory } : await workingDirectoryVariables(options);
+  const found: Record<string, string> = node
+    ? { TALUS_DATA_DIR: node.directory }
+    : await workingDirectoryVariables(options);
   const { uid, gid } = ownerOf(node?.nodePem ?? found.TALUS_CLUSTER_TOKEN_FILE);
-  const variables = { ...given, ...found,
-    HOME: homeOf(uid) ?? '/',
-  };
+  const variables = { ...given, ...found, HOME: homeOf(uid) ?? '/' };
   const command = [...TALUS_COMMAND, 'backup', 'schedule', ...scheduleArgs(schedule), '--check'];
   const created = isAbsolute(location) ? createDirectories(location) : [];
   try {

@@ -13,8 +13,8 @@ import { shellQuote } from '../common/shell-quote.js';
 import type { NodePaths } from '../config/node-directory.js';
 import {
   chooseAccount,
-  ownerOf,
   findDirectoryProblem,
+  ownerOf,
   READ_ALL_FILES,
   ROOT,
   type ServiceAccount,
