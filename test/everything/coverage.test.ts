@@ -23,7 +23,7 @@ const EXCLUDED_COMMANDS = {
 /** The feature levels (without `_LEVEL`) and the admin calls that each part of the test exercises. */
 const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', string>> = {
   'every seed':
-    'FEATURE VALUE_LOG CLUSTER_CLOCK GetCluster ListNodes ListSlots ListOperations Verify CONSISTENCY_CHECK',
+    'FEATURE VALUE_LOG CLUSTER_CLOCK GetCluster ListNodes ListSlots ListOperations Verify CONSISTENCY_CHECK FAST_DIGEST',
   stream: 'STREAMS_8 XDELEX_PENDING',
   bloom: 'PROBABILISTIC_TYPES',
   transactions: 'DIST_TXN SHARED_LOCKS READ_VALIDATION PATTERN_CLAIMS',
