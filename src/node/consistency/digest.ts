@@ -112,7 +112,7 @@ export async function digestRange(
   return buffer.isValid() ? result : SKIPPED;
 }
 
-/** The check looks for accidents, so the hash need not be cryptographic. */
+/** The check detects accidental corruption, so the hash need not be cryptographic. */
 interface Hasher {
   update(bytes: Buffer): Hasher;
   digest(): Buffer | bigint;

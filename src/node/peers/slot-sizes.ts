@@ -21,7 +21,7 @@ const MEASURE_INTERVAL_MS = 30_000;
 const FIRST_MEASURE_DELAY_MS = 1000;
 /** Only a compaction changes the size of a slot without writes, so a round measures at most this many of them. */
 const IDLE_SLOTS_PER_ROUND = 128;
-/** A size costs little, but a step is charged for its wait. A split key is a step of its own. */
+/** Size estimates are cheap, so a step takes this many. Finding a split key may need a scan, and ends the step. */
 const SIZES_PER_STEP = 32;
 /** Automatic splits wait for this job. */
 const JOB = { kind: 'measurement', subject: 'slot sizes', urgentAfterMs: 1000 } as const;
