@@ -264,7 +264,8 @@ function addServices(
     manager.nodeRegistry.noteLoads(nodeId, activity);
     site.dashboard.recordActivity(nodeId, activity);
   };
-  const identify = (address: string) => exchangeAddresses(address, { security, env });
+  const identify: PlacementOptions['identify'] = (address, timeoutMs) =>
+    exchangeAddresses(address, { security, env }, {}, timeoutMs);
   const sessions = placementHandlers({
     manager,
     calls: placement,

@@ -32,6 +32,11 @@ test('a new boot or address is rejected only while another process of the same n
   }
   await check(registration(7000, 1, 'aa'), original);
   for (const port of [7000, 8000]) await check(registration(port, 2, 'bb'), { ...original, bootId: 'bb' });
+
+  const respondAfter3s = async (_address: string, timeoutMs = 0) => (timeoutMs > 3000 ? original : undefined);
+  await assert.rejects(rejectClone(manager.state(), registration(8000, 2, 'bb'), respondAfter3s), {
+    code: 'DATA_LOSS',
+  });
 });
 
 test('a replica with lost writes is the first risk, and is not rebuilt', async () => {

@@ -6,6 +6,9 @@
  * with each start. A clone looks exactly like a restart, because it has the same key and the next counter
  * value. Before recording a new start or address, the placement manager therefore checks whether the node is
  * still running at its recorded address. If nothing responds there, the registration is accepted.
+ *
+ * Accepting a clone at a new address stops the original, so a busy original gets as long to respond as the
+ * failure detector would give it. A machine that is gone delays its successor by that long.
  */
 
 import { hostPort } from '../../rpc/security/credentials.js';
@@ -14,9 +17,10 @@ import { formatCloneRejection } from '../../rpc/transport/known-boots.js';
 import { PmError } from '../errors.js';
 import type { State } from '../model.js';
 import type { Registration } from './registration.js';
+import { LIVENESS_TIMEOUT_MS } from './registry.js';
 
 /** Returns the identity of the node that responds at a peer address, if any. */
-export type IdentifyNode = (address: string) => Promise<ExchangeResponse | undefined>;
+export type IdentifyNode = (address: string, timeoutMs?: number) => Promise<ExchangeResponse | undefined>;
 
 export async function rejectClone(
   state: State,
@@ -29,7 +33,7 @@ export async function rejectClone(
   const isSameAddress = node.host === address.host && node.peerPort === address.peerPort;
   if (isSameAddress && (boot === undefined || boot.id === node.boot?.id)) return;
   const recorded = hostPort(node.host, node.peerPort);
-  const running = await identify(recorded);
+  const running = await identify(recorded, isSameAddress ? undefined : LIVENESS_TIMEOUT_MS);
   if (running?.clusterId !== state.cluster.clusterId || running.nodeId !== node.nodeId) return;
   // The responder may be the registering process itself, because a process that listens on all interfaces
   // also responds at its former address. Each start has a random id (`boot.id`) that tells the two apart. A
