@@ -18,6 +18,8 @@ const ATTEMPTS_MAX = 200;
  * seconds after probing them.
  */
 let block: Promise<number> | undefined;
+/** The ports that have been handed out. They look free until their server has started. */
+const promised = new Set<number>();
 
 /** Returns a port P such that P + offset is free for each offset. Offsets must be below `BLOCK_PORTS` - 1. */
 export async function freePorts(offsets: readonly number[]): Promise<number> {
@@ -27,8 +29,11 @@ export async function freePorts(offsets: readonly number[]): Promise<number> {
   const choices = BLOCK_PORTS - 1 - Math.max(...offsets);
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const first = from + Math.floor(Math.random() * choices);
-    const free = await Promise.all(offsets.map((offset) => isFree(first + offset)));
-    if (free.every(Boolean)) return first;
+    const ports = offsets.map((offset) => first + offset);
+    // A crowded block must reuse the ports of servers that have stopped.
+    if (attempt < ATTEMPTS_MAX / 2 && ports.some((port) => promised.has(port))) continue;
+    for (const port of ports) promised.add(port);
+    if ((await Promise.all(ports.map(isFree))).every(Boolean)) return first;
   }
   throw new Error(`could not find ${offsets.length} free ports at the required offsets`);
 }
@@ -70,12 +75,8 @@ export function portOf(server: Server): number {
   return (server.address() as AddressInfo).port;
 }
 
-/** Returns a port that the kernel chose and that was free a moment ago. */
-export async function freePort(): Promise<number> {
-  const server = createServer();
-  const port = await listen(server);
-  await once(server.close(), 'close');
-  return port;
+export function freePort(): Promise<number> {
+  return freePorts([0]);
 }
 
 /** Reports whether a GET request succeeds within a second. */

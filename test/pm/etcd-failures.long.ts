@@ -13,7 +13,7 @@ import { adminClient, spawnTalus } from '../../testkit/admin.js';
 import type { Child } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { type Etcd, startEtcdCluster } from '../../testkit/etcd.js';
-import { freePort } from '../../testkit/ports.js';
+import { freePorts } from '../../testkit/ports.js';
 import { waitUntil } from '../../testkit/processes.js';
 import { startTestNodes } from './grpc-harness.js';
 
@@ -34,7 +34,7 @@ class PmProcess {
   }
 
   static async start(context: TestContext, metadata: string): Promise<PmProcess> {
-    const pm = new PmProcess(await freePort(), temporaryDirectory(context), metadata);
+    const pm = new PmProcess(await freePorts([0, 1]), temporaryDirectory(context), metadata);
     context.after(() => {
       pm.admin.close();
       return pm.kill();
