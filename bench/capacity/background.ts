@@ -16,7 +16,8 @@ import { quantile, Report, type Verdict } from '../report.js';
 const SLOTS = 3;
 const MIXES = ['get', 'set'] as const;
 const CLIENT_KEYS = 50_000;
-const ROUNDS = 3;
+/** A round with a full garbage collection is a quarter slower, with or without jobs, so a median needs many rounds. */
+const ROUNDS = 9;
 const WAIT_MS_MAX = 600_000;
 const TABLES = ['indexed', 'divided', 'flushed', 'expiring', 'copied'];
 /** The time between two loads, in which the next generator starts and warms up. */
@@ -30,7 +31,7 @@ export async function runBackground(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      seconds: { type: 'string', default: '8' },
+      seconds: { type: 'string', default: '5' },
       keys: { type: 'string', default: '100000' },
       'value-bytes': { type: 'string', default: '1000' },
       only: { type: 'string' },
