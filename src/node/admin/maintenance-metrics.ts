@@ -1,7 +1,8 @@
 /** The node's metrics that show when maintenance is due: disk space, certificate expiry and the last backup. */
 
-import { Gauge, type Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
 import { addCertificateMetric, type CertificatesInUse } from '../../rpc/http/certificate-metric.js';
+import { addMetric } from '../../runtime/metrics.js';
 import type { BackupRetention } from '../disk/backup-retention.js';
 import type { DiskStats } from './disk-stats.js';
 
@@ -13,17 +14,8 @@ export interface MaintenanceSources {
 
 /** Without `sources`, as in the simulator, the metrics are registered but have no samples. */
 export function addMaintenanceMetrics(registry: Registry, sources: MaintenanceSources | undefined): void {
-  const gauge = (name: string, help: string, read: () => number | undefined): void => {
-    new Gauge({
-      ...{ name, help, registers: [registry] },
-      collect() {
-        const value = read();
-        // An unknown value is omitted, because 0 would trigger alerts.
-        if (value === undefined) this.remove();
-        else this.set(value);
-      },
-    });
-  };
+  const gauge = (name: string, help: string, read: () => number | undefined): void =>
+    addMetric(registry, name, help, read);
   const measuredDisk = (): DiskStats | undefined => {
     const disk = sources?.disk();
     return disk?.diskBytes === 0 ? undefined : disk;

@@ -1,9 +1,7 @@
-/**
- * The node's Prometheus metrics. Values are read from the node's own counters at scrape time, so the metrics
- * add no work to the hot path. A metric whose name ends in `_total` is a counter, and any other is a gauge.
- */
+/** The node's Prometheus metrics. */
 
-import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
+import { collectDefaultMetrics, Registry } from 'prom-client';
+import { addLabeledMetric, addMetric } from '../../runtime/metrics.js';
 import type { PoolStats } from '../../slot/state/pool/pool-stats.js';
 import { registerLimitMetrics } from '../limits/limit-metrics.js';
 import type { Node } from '../node.js';
@@ -12,7 +10,6 @@ import { addJobMetrics } from '../stats/job-stats.js';
 import type { ProcessStats } from '../stats/process-stats.js';
 import { engineStats, keysRead } from '../stats/storage-stats.js';
 import { addMaintenanceMetrics, type MaintenanceSources } from './maintenance-metrics.js';
-import { registerMemoryMetrics } from './memory-metrics.js';
 
 const LOOP_SAMPLE_MS = 20;
 
@@ -22,18 +19,7 @@ export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: Maint
   const registry = new Registry();
   // Measure event loop lag at a coarse interval, because each measurement wakes an idle process.
   collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: LOOP_SAMPLE_MS });
-  const metric: AddMetric = (name, help, read) => {
-    const options = { name: `talus_${name}`, help, registers: [registry] };
-    if (name.endsWith('_total')) new Counter({ ...options, collect: collectCounter });
-    else new Gauge({ ...options, collect: collectGauge });
-    function collectCounter(this: Counter): void {
-      this.reset();
-      this.inc(read());
-    }
-    function collectGauge(this: Gauge): void {
-      this.set(read());
-    }
-  };
+  const metric: AddMetric = (name, help, read) => addMetric(registry, `talus_${name}`, help, read);
   const slots = (): Node['replicas']['all'] => node.replicas.all;
   const sum = (getValue: (slot: ReturnType<Node['replicas']['get']> & object) => number): number =>
     [...slots()].reduce((total, slot) => total + getValue(slot), 0);
@@ -55,7 +41,7 @@ export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: Maint
   healthMetrics(metric, node);
   clockMetrics(metric, node);
   poolMetrics(metric, node);
-  registerMemoryMetrics(registry, () => node.router.env.memory.list());
+  memoryMetrics(registry, node);
   registerLimitMetrics(registry, node);
   metric('requests_outstanding', 'Number of accepted requests that are awaiting a reply', () =>
     sum((slot) => slot.requests.outstanding),
@@ -299,6 +285,22 @@ function poolMetrics(metric: AddMetric, node: Node): void {
     'reads_refused_total',
     'Number of reads rejected because the reply would be too large',
     () => stats().readsRejected,
+  );
+}
+
+function memoryMetrics(registry: Registry, node: Node): void {
+  const metric = (name: string, field: 'usedBytes' | 'limitBytes' | 'rejections', help: string): void =>
+    addLabeledMetric(registry, `talus_memory_${name}`, help, ['account', 'parent'], () =>
+      node.router.env.memory
+        .list()
+        .map((status) => [{ account: status.name, parent: status.parent }, status[field]]),
+    );
+  metric('used_bytes', 'usedBytes', 'Memory in each account, including its children');
+  metric('limit_bytes', 'limitBytes', 'Limit of each memory account, or 0 if only its parent limits it');
+  metric(
+    'rejections_total',
+    'rejections',
+    'Requests rejected and clients disconnected by each memory account',
   );
 }
 

@@ -6,7 +6,8 @@
  * (util/latency-histogram.ts). The histogram class of prom-client is not used, because it would have to
  * observe each call individually.
  */
-import { Counter, type Metric, type Registry } from 'prom-client';
+import type { Metric, Registry } from 'prom-client';
+import { addLabeledMetric } from '../../runtime/metrics.js';
 import { bucketUpperBound, LATENCY_BUCKETS } from '../../util/latency-histogram.js';
 import { CommandDeltaReader } from './command-deltas.js';
 import type { CommandStats } from './command-stats.js';
@@ -62,16 +63,11 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
     help: string,
     label: string,
     read: () => Iterable<readonly [string, number]>,
-  ): void => {
-    new Counter({
-      ...{ name: metric, help, labelNames: [label], registers: [registry] },
-      collect() {
-        collectDeltas();
-        this.reset();
-        for (const [value, count] of read()) this.inc({ [label]: value }, count);
-      },
+  ): void =>
+    addLabeledMetric(registry, metric, help, [label], () => {
+      collectDeltas();
+      return [...read()].map(([value, count]) => [{ [label]: value }, count]);
     });
-  };
   counter('talus_commands_total', 'Number of completed commands, by command', 'command', () =>
     [...times].map(([command, { calls }]) => [command, calls]),
   );

@@ -1,8 +1,9 @@
 /** The statistics of background jobs. They are summed by kind, because a node may have a job for each of its slots. */
-import { Counter, Gauge, type Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
 import type { JobActivity } from '../../cluster/activity.js';
 import { JOB_WEIGHTS, type JobKind } from '../../runtime/jobs/job.js';
 import type { JobScheduler } from '../../runtime/jobs/scheduler.js';
+import { addLabeledMetric } from '../../runtime/metrics.js';
 
 /** A larger debt has no further effect, and may be infinite. */
 const DEBT_MAX = 2;
@@ -26,16 +27,10 @@ export function summarizeJobs(jobs: JobScheduler): ReadonlyMap<string, JobActivi
 
 export function addJobMetrics(registry: Registry, jobs: () => JobScheduler): void {
   const kinds = Object.keys(JOB_WEIGHTS) as JobKind[];
-  const options = { labelNames: ['kind'], registers: [registry] };
-  const gauge = (name: string, help: string, read: (sum: typeof NO_JOBS) => number): Gauge =>
-    new Gauge({
-      ...options,
-      name,
-      help,
-      collect() {
-        const sums = summarizeJobs(jobs());
-        for (const kind of kinds) this.set({ kind }, read(sums.get(kind) ?? NO_JOBS));
-      },
+  const gauge = (name: string, help: string, read: (sum: typeof NO_JOBS) => number): void =>
+    addLabeledMetric(registry, name, help, ['kind'], () => {
+      const sums = summarizeJobs(jobs());
+      return kinds.map((kind) => [{ kind }, read(sums.get(kind) ?? NO_JOBS)]);
     });
   gauge('talus_jobs', 'Number of background jobs that are running or waiting', ({ count }) => count);
   gauge(
@@ -44,13 +39,11 @@ export function addJobMetrics(registry: Registry, jobs: () => JobScheduler): voi
     ({ done, total }) => total && done / total,
   );
   gauge('talus_job_debt', 'How far the jobs are behind; above 1, writes are slowed down', ({ debt }) => debt);
-  new Counter({
-    ...options,
-    name: 'talus_job_seconds_total',
-    help: 'Time spent in the steps of background jobs',
-    collect() {
-      this.reset();
-      for (const kind of kinds) this.inc({ kind }, (jobs().queues.get(kind)?.stats.busyMs ?? 0) / 1000);
-    },
-  });
+  addLabeledMetric(
+    registry,
+    'talus_job_seconds_total',
+    'Time spent in the steps of background jobs',
+    ['kind'],
+    () => kinds.map((kind) => [{ kind }, (jobs().queues.get(kind)?.stats.busyMs ?? 0) / 1000]),
+  );
 }

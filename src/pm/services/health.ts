@@ -6,12 +6,13 @@
  * If the store is unavailable or there is no leader, PM stays ready for reads and says so in the reason.
  */
 
-import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
+import { collectDefaultMetrics, Registry } from 'prom-client';
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, NodeInfo } from '../../cluster/topology.js';
 import { addCertificateMetric, type CertificatesInUse } from '../../rpc/http/certificate-metric.js';
 import type { ProbeResult } from '../../rpc/http/ops-http.js';
+import { addLabeledMetric, addMetric } from '../../runtime/metrics.js';
 import { HealthView } from '../health/health-view.js';
 import { failedLinks } from '../health/network-risks.js';
 import { colocatedGroups } from '../health/placement-risks.js';
@@ -72,16 +73,7 @@ type AddGauge = (name: string, help: string, value: () => number) => void;
 function createMetrics(manager: Manager, leadership: Leadership): Registry {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
-  const gauge: AddGauge = (name, help, value) => {
-    new Gauge({
-      name,
-      help,
-      registers: [registry],
-      collect() {
-        this.set(value());
-      },
-    });
-  };
+  const gauge: AddGauge = (name, help, value) => addMetric(registry, name, help, value);
   const state = (): Manager['catalog']['state'] => manager.catalog.state;
   gauge('talus_pm_leading', '1 if this PM is the leader, 0 otherwise', () => (leadership.isLeading ? 1 : 0));
   gauge(
@@ -111,20 +103,14 @@ function addTableSizeMetric(registry: Registry, manager: Manager, leadership: Le
     );
     return sizes.length * sizes.reduce((largest, bytes) => Math.max(largest, bytes), 0);
   };
-  new Gauge({
-    name: 'talus_pm_table_disk_bytes',
-    help: 'Estimated size of a table on disk, by `table`, including all replicas but not the binlog; only the PM leader reports it',
-    labelNames: ['table'],
-    registers: [registry],
-    collect() {
-      this.reset();
-      if (!leadership.isLeading) return;
-      for (const table of userTables(manager.catalog.state?.tables ?? []))
-        this.set(
-          { table: table.name },
-          table.groups.reduce((bytes, group) => bytes + groupBytes(group), 0),
-        );
-    },
+  const help =
+    'Estimated size of a table on disk, by `table`, including all replicas but not the binlog; only the PM leader reports it';
+  addLabeledMetric(registry, 'talus_pm_table_disk_bytes', help, ['table'], () => {
+    const tables = leadership.isLeading ? userTables(manager.catalog.state?.tables ?? []) : [];
+    return tables.map((table) => [
+      { table: table.name },
+      table.groups.reduce((bytes, group) => bytes + groupBytes(group), 0),
+    ]);
   });
 }
 

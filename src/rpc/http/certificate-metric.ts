@@ -1,6 +1,7 @@
 /** The Prometheus metric for certificate expiry, which both nodes and the placement manager export. */
-import { Gauge, type Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
 import { expiryMs, findIssuingCa, parseCertificates } from '../../runtime/certificates.js';
+import { addLabeledMetric } from '../../runtime/metrics.js';
 
 /** The PEM certificates that a process is using. They differ from its files if a reload has failed. */
 export interface CertificatesInUse {
@@ -10,22 +11,19 @@ export interface CertificatesInUse {
 }
 
 export function addCertificateMetric(registry: Registry, name: string, read: () => CertificatesInUse): void {
-  new Gauge({
-    name,
-    help: 'Unix time at which a certificate in use expires, by `certificate`: cluster (gRPC), ca (its issuer) or, on a node, client (Redis clients)',
-    labelNames: ['certificate'],
-    registers: [registry],
-    collect() {
-      const { cluster, client } = read();
-      const chain = parseCertificates(cluster?.cert ?? '');
-      const certificates = {
-        cluster: chain[0],
-        ca: findIssuingCa(chain, parseCertificates(cluster?.ca ?? '')),
-        client: parseCertificates(client?.cert ?? '')[0],
-      };
-      this.reset();
-      for (const [certificate, parsed] of Object.entries(certificates))
-        if (parsed !== undefined) this.set({ certificate }, expiryMs(parsed) / 1000);
-    },
+  const help =
+    'Unix time at which a certificate in use expires, by `certificate`: cluster (gRPC), ca (its issuer) or, on a node, client (Redis clients)';
+  addLabeledMetric(registry, name, help, ['certificate'], () => {
+    const { cluster, client } = read();
+    const chain = parseCertificates(cluster?.cert ?? '');
+    const certificates = {
+      cluster: chain[0],
+      ca: findIssuingCa(chain, parseCertificates(cluster?.ca ?? '')),
+      client: parseCertificates(client?.cert ?? '')[0],
+    };
+    return Object.entries(certificates).map(([certificate, parsed]) => [
+      { certificate },
+      parsed && expiryMs(parsed) / 1000,
+    ]);
   });
 }
