@@ -34,9 +34,9 @@ class Loop {
   /** Asserts the fraction of the time that each job gets, once the scheduler has adapted. */
   async assertShares(...expected: number[]) {
     await this.clock.pass(2000);
-    const before = this.env.jobs.list();
+    const before = this.env.jobs.list().map(({ done }) => done);
     await this.clock.pass(5000);
-    const shares = this.env.jobs.list().map(({ done }, at) => (done - before[at]!.done) / 5000);
+    const shares = this.env.jobs.list().map(({ done }, at) => (done - before[at]!) / 5000);
     assert.equal(shares.length, expected.length);
     assert.ok(
       shares.every((share, at) => Math.abs(share - expected[at]!) <= 0.1 * expected[at]!),

@@ -105,7 +105,8 @@ test('during a split the log is retained for lagging members, up to a limit, bec
 test('a snapshot takes time from clients only if its group lacks a voter', async () => {
   const slot = stubSlot(1);
   const { clock, env, snapshots } = createLeader([slot]);
-  const share = () => shareOfDebt(env.jobs.list().find(({ kind }) => kind === 'snapshot')!.debt).toFixed(2);
+  const share = () =>
+    shareOfDebt(env.jobs.list().find(({ spec }) => spec.kind === 'snapshot')!.debt).toFixed(2);
   snapshots.onSnapshotNeeded(slot, MEMBER);
   await clock.pass(1);
   assert.equal(share(), '0.00');

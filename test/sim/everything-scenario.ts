@@ -262,7 +262,9 @@ export class SimTarget implements Target {
         ...[memory.clients, memory.peers]
           .flatMap((account) => memory.list(account))
           .filter(({ usedBytes }) => usedBytes > 0),
-        ...jobs.list(),
+        ...jobs
+          .list()
+          .map(({ spec: { kind, subject }, done, total, debt }) => ({ kind, subject, done, total, debt })),
       ];
       if (!(await this.until(() => left().length === 0, SETTLE_MS_MAX, 10)))
         throw new Error(`node ${number} still has jobs or memory: ${JSON.stringify(left())}`);

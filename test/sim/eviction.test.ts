@@ -113,7 +113,7 @@ test('a new leader measures urgently if the table is above its limit', () =>
     delayScans(node, 300);
     await leadFrom(cache, () => 1);
     await pass(cache.sim, 200);
-    assert.equal(node.runtime.env.jobs.list().find(({ kind }) => kind === 'measurement')?.debt, 1);
+    assert.equal(node.runtime.env.jobs.list().find(({ spec }) => spec.kind === 'measurement')?.debt, 1);
   }));
 
 test('a transaction with a script can clean up a full table, but not add to it', () =>

@@ -24,7 +24,7 @@ async function withoutFilter() {
     paused.shift()?.();
     return harness.group.clock.pass(1);
   };
-  const isBuilding = (): boolean => slot.env.jobs.list().some(({ kind }) => kind === 'key-filter');
+  const isBuilding = (): boolean => slot.env.jobs.list().some(({ spec }) => spec.kind === 'key-filter');
   assert.ok(!isBuilding(), 'reads of existing keys start no scan');
   await harness.run('read', 'pipelined', keyNames('get missing', 100));
   assert.ok(isBuilding());

@@ -11,7 +11,8 @@ const NO_JOBS = { count: 0, done: 0, total: 0, debt: 0 };
 
 export function summarizeJobs(jobs: JobScheduler): ReadonlyMap<string, JobActivity> {
   const byKind = new Map<string, JobActivity>();
-  for (const { kind, subject, done, total, debt } of jobs.list()) {
+  for (const { spec, done, total, debt } of jobs.list()) {
+    const { kind, subject = '' } = spec;
     const sum = byKind.get(kind) ?? NO_JOBS;
     byKind.set(kind, {
       kind,

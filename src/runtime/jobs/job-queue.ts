@@ -80,10 +80,6 @@ export class JobQueue implements StepQueue {
     this.schedule();
   }
 
-  remove(job: Job): void {
-    this.jobs.delete(job);
-  }
-
   /** Each step starts in a new event loop iteration, after the requests that have arrived. */
   private schedule(): void {
     this.timer?.cancel();

@@ -65,12 +65,12 @@ export class JobCanceled extends Error {
 
 /** The queue in which a job waits for its steps. */
 export interface StepQueue {
+  readonly jobs: Set<Job>;
   owedBytes: number;
   shareFor(job: Job): number;
   nextStep(job: Job): Promise<void>;
   /** Ends the job's step, or its wait for one. */
   release(job: Job): void;
-  remove(job: Job): void;
 }
 
 export class Job {
@@ -143,7 +143,7 @@ export class Job {
 
   end(): void {
     this.cancel();
-    this.queue.remove(this);
+    this.queue.jobs.delete(this);
   }
 
   /** Runs `body` as the whole job. Resolves to undefined if the job was canceled. */

@@ -28,14 +28,6 @@ const IDLE_REQUESTS_PER_MS = 0.1;
  */
 const HOLD_MS = 2000;
 
-export interface JobStatus {
-  readonly kind: JobKind;
-  readonly subject: string;
-  readonly done: number;
-  readonly total: number;
-  readonly debt: number;
-}
-
 export class JobScheduler {
   readonly queues = new Map<JobKind, JobQueue>();
   /** The fraction of the time that all jobs together may use, apart from urgency and debt. At 1, they never rest. */
@@ -85,22 +77,12 @@ export class JobScheduler {
     return job;
   }
 
-  list(): JobStatus[] {
-    return this.jobs.map(({ spec: { kind, subject = '' }, done, total, debt }) => ({
-      kind,
-      subject,
-      done,
-      total,
-      debt,
-    }));
+  list(): Job[] {
+    return [...this.queues.values()].flatMap(({ jobs }) => [...jobs]);
   }
 
   cancelAll(): void {
-    for (const job of this.jobs) job.cancel();
-  }
-
-  private get jobs(): Job[] {
-    return [...this.queues.values()].flatMap(({ jobs }) => [...jobs]);
+    for (const job of this.list()) job.cancel();
   }
 
   private get scale(): number {
