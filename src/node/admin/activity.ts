@@ -173,7 +173,7 @@ export class ActivityReader {
         jobs: [...summarizeJobs(env.jobs).values()],
         accounts: env.memory
           .list()
-          .filter(({ depth, usedBytes, rejections }) => depth === 0 || usedBytes + rejections > 0),
+          .filter(({ parent, usedBytes, rejections }) => parent === '' || usedBytes + rejections > 0),
       }),
     };
     this.reportedCpuMs = cpuMs;

@@ -10,7 +10,7 @@
  * keys with a given prefix.
  */
 
-import { type MemoryAccount, Reservation } from '../../runtime/memory/account.js';
+import type { MemoryAccount } from '../../runtime/memory/account.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import { ANY_KEY, type Notice } from '../../slot/model/txn.js';
 import type { Invalidation } from '../../slot/state/client-tracking.js';
@@ -42,14 +42,11 @@ export class TrackingTable {
   private readonly clientsByKey = new Map<string, Set<TrackingClient>>();
   /** All tracking connections, each with the keys under which it appears in `clientsByKey`. */
   private readonly keysByClient = new Map<TrackingClient, Set<string>>();
-  private readonly memory: Reservation;
 
   constructor(
     private readonly settings: TrackingTableSettings,
-    account: MemoryAccount,
-  ) {
-    this.memory = new Reservation(account);
-  }
+    private readonly account: MemoryAccount,
+  ) {}
 
   get clientCount(): number {
     return this.keysByClient.size;
@@ -100,8 +97,7 @@ export class TrackingTable {
   /** Invalidates the oldest keys until the table is within its limit. */
   trim(): void {
     for (const oldest of this.clientsByKey.keys()) {
-      if (this.clientsByKey.size <= this.settings.trackingTableMaxKeys && !this.memory.account.isOverLimit)
-        break;
+      if (this.clientsByKey.size <= this.settings.trackingTableMaxKeys && !this.account.isOverLimit) break;
       this.invalidateKeys([oldest], '');
     }
   }
@@ -130,13 +126,13 @@ export class TrackingTable {
 
   private countItems(name: string, count: number): void {
     this.itemCount += count;
-    this.memory.resize(this.memory.bytes + count * (name.length + ITEM_BYTES));
+    this.account.add(count * (name.length + ITEM_BYTES));
   }
 
   invalidateAll(): void {
     this.clientsByKey.clear();
     this.itemCount = 0;
-    this.memory.release();
+    this.account.set(0);
     for (const names of this.keysByClient.values()) names.clear();
     for (const client of this.keysByClient.keys()) client.invalidate(undefined, '');
   }

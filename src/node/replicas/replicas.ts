@@ -55,6 +55,7 @@ import { LostWriteStats } from './lost-write-stats.js';
 import { createDescriptor, isDesiredNewMember, isFromCandidate, isFromLeader } from './new-members.js';
 import { createSlotServices, openReplica, type ReplicaOwner, type SlotServices } from './open-replica.js';
 import { RemovalProofs } from './removal-proof.js';
+import { RetainedReplies } from './retained-replies.js';
 import type { RetiredLogs } from './retired-logs.js';
 import { RetiredMembers } from './retired-members.js';
 import { UnidentifiedReplicas } from './unidentified-replicas.js';
@@ -104,11 +105,8 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     this.degraded = new DegradedReplicas(deps, this);
     this.splitMergeApplier = new SplitMergeApplier(deps, this);
     this.pool = deps.pool;
-    this.outcomes = new WriteOutcomes(
-      this,
-      deps.settings.retainedReplyBytes,
-      deps.env.memory.retainedReplies,
-    );
+    const retained = new RetainedReplies(deps.settings.retainedReplyBytes, deps.env.memory.retainedReplies);
+    this.outcomes = new WriteOutcomes(this, retained);
     if (deps.rollbackGuard) deps.rollbackGuard.replicas = this;
     this.services = createSlotServices(deps, this);
     this.wakeQueue = new WakeQueue(deps.env, (slot) => this.byReplica.get(slot.replicaId) === slot);

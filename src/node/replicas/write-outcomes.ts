@@ -13,7 +13,6 @@
 import { LOGGED_REJECTIONS_LEVEL } from '../../cluster/features.js';
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import type { Reply } from '../../resp/reply.js';
-import type { MemoryAccount } from '../../runtime/memory/account.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { EntryExecution } from '../../slot/apply/entry-execution.js';
 import { type TermHistory, type TermProgress, UNKNOWN_PROGRESS } from '../../slot/apply/term-history.js';
@@ -24,7 +23,7 @@ import type { OutcomeQuery, WriteVerdict } from '../routing/outcome-query.js';
 import { encodePeerReply } from '../routing/peer-reply.js';
 import { type ExecuteRequest, rejectionAsReply } from '../routing/wire.js';
 import { ReadVetting } from './read-vetting.js';
-import { RetainedReplies } from './retained-replies.js';
+import type { RetainedReplies } from './retained-replies.js';
 
 /** The part of a group's log that a replica has applied since its state was loaded. */
 interface AppliedRange {
@@ -40,7 +39,6 @@ const ORIGINS_MAX = 16_384;
 const CLOSED_REPLICAS_MAX = 1024;
 
 export class WriteOutcomes implements SlotOutcomes<Reply> {
-  readonly retained: RetainedReplies;
   readonly vetting: ReadVetting;
   /** What the most recently destroyed replicas had applied, by group id. A merge destroys all replicas of a group. */
   private readonly closed = new Map<number, AppliedRange>();
@@ -50,11 +48,9 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
       readonly all: Iterable<NodeSlot>;
       get(groupId: number): NodeSlot | undefined;
     },
-    bytesMax: number,
-    account: MemoryAccount,
+    readonly retained: RetainedReplies,
   ) {
-    this.retained = new RetainedReplies(bytesMax, account);
-    this.vetting = new ReadVetting(replicas, this.retained);
+    this.vetting = new ReadVetting(replicas, retained);
   }
 
   /** Retains the replies to the forwarded writes in a committed entry. */

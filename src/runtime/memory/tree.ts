@@ -10,7 +10,6 @@ export interface AccountStatus {
   readonly name: string;
   /** Empty for the root. */
   readonly parent: string;
-  readonly depth: number;
   readonly usedBytes: number;
   readonly peakBytes: number;
   /** 0 if only its ancestors limit the account. */
@@ -51,10 +50,10 @@ export class MemoryTree {
   readonly snapshots = new MemoryAccount('snapshots', this.peers);
 
   /** Lists the accounts, each before its children. */
-  list(account = this.root, depth = 0): AccountStatus[] {
+  list(account = this.root): AccountStatus[] {
     const { name, parent, usedBytes, peakBytes, rejections, children } = account;
     const limitBytes = Number.isFinite(account.limitBytes) ? Math.floor(account.limitBytes) : 0;
-    const status = { name, parent: parent?.name ?? '', depth, usedBytes, peakBytes, limitBytes, rejections };
-    return [status, ...children.flatMap((child) => this.list(child, depth + 1))];
+    const status = { name, parent: parent?.name ?? '', usedBytes, peakBytes, limitBytes, rejections };
+    return [status, ...children.flatMap((child) => this.list(child))];
   }
 }
