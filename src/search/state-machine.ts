@@ -63,7 +63,7 @@ async function runRead(
   try {
     if (message.kind === 'query')
       return { result: await new SlotSearch(reader, index, message.query, isIncomplete).run() };
-    const stored = new StoredPostings(reader, index, reader.monotonicMs() + TIMEOUT_MS_MAX);
+    const stored = new StoredPostings(reader, index, reader.env.monotonicMs() + TIMEOUT_MS_MAX);
     const { documents, failures, words } = await stored.statistics(isIncomplete);
     const backfilledKeys = isIncomplete ? record.backfill!.done : undefined;
     return { result: { documents, failures, words, keys, backfilledKeys } satisfies SlotInfo };

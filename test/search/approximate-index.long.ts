@@ -27,8 +27,12 @@ const K = 10;
 class TestSlot implements IndexReader {
   readonly derived = new Map<string, DerivedIndex>();
   readonly changedKeys = new Set<string>();
-  readonly memory = new MemoryTree();
-  readonly reservation = new Reservation(this.memory.queries);
+  readonly env = {
+    memory: new MemoryTree(),
+    jobs: loopbackEnv().jobs,
+    monotonicMs: (): number => this.nowMs,
+  };
+  readonly reservation = new Reservation(this.env.memory.queries);
   rowPrefix = '';
   readonly random = seededRandom(1);
   readonly index: IndexDefinition;
@@ -137,9 +141,7 @@ class TestSlot implements IndexReader {
 
   getMany = async (rows: readonly string[]): Promise<(string | undefined)[]> =>
     rows.map((row) => this.values.get(row));
-  monotonicMs = (): number => this.nowMs;
   waitAtMost = (promise: Promise<void>): Promise<void> => promise;
-  readonly jobs = loopbackEnv().jobs;
   yieldIfDue = (): undefined => undefined;
   withView = (): never => assert.fail('KNN reads only postings');
 }
@@ -184,7 +186,7 @@ test('writes during and after the build are seen at once, also for keys with sev
 
 test('the index is built when the slot has grown, and rebuilt when the data has drifted', async () => {
   const slot = new TestSlot('L2', 100);
-  const budget = slot.memory.vectorIndexes;
+  const budget = slot.env.memory.vectorIndexes;
   assert.equal((await slot.build()).size, 0);
   for (let n = 100; n < KEYS; n++) slot.write(`k${n}`, slot.vector());
   assert.equal((await slot.build()).size, KEYS);
@@ -197,7 +199,7 @@ test('the index is built when the slot has grown, and rebuilt when the data has 
 
 test('the search is exact while the memory budget is exhausted', async () => {
   const slot = new TestSlot('L2');
-  const budget = slot.memory.vectorIndexes;
+  const budget = slot.env.memory.vectorIndexes;
   budget.limitBytes = 4_000_000;
   const other = new Reservation(budget);
   other.grow(3_000_000);

@@ -24,7 +24,7 @@ export interface DiskMonitorDeps {
   readonly env: Env;
   readonly binlog: Pick<Binlog, 'purge' | 'rotate' | 'sampleDiskState' | 'sampleAfterMs' | 'stats'>;
   readonly replicas: Pick<Replicas, 'all' | 'get' | 'diskPressure'>;
-  readonly checkpointer: Pick<Checkpointer, 'runRound' | 'setDiskLow'>;
+  readonly checkpointer: Pick<Checkpointer, 'runRound' | 'space'>;
   readonly node: {
     isReachable(nodeId: NodeId): boolean;
     topology(): { desired(groupId: number): readonly MemberId[] | undefined };
@@ -127,7 +127,7 @@ export class DiskMonitor {
     const space = await binlog.sampleDiskState();
     if (this.closed) return;
     this.updateSpace(space);
-    this.deps.checkpointer.setDiskLow(space !== DISK_OK);
+    this.deps.checkpointer.space.setDiskLow(space !== DISK_OK);
     this.purge.wake();
     if (space !== DISK_OK) this.reclaimSpace();
     const isBusy = binlog.stats.bytes - this.writtenBytes >= BUSY_BYTES;

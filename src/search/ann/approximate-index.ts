@@ -97,9 +97,9 @@ export class ApproximateIndex implements DerivedIndex {
 
   private buildIfDue(): void {
     if (this.building !== undefined || this.changesUntilBuild > 0) return;
-    if (this.reader.monotonicMs() < this.retryAtMs) return;
-    const sampleMemory = new Reservation(this.reader.memory.vectorIndexes);
-    this.building = this.reader.jobs
+    if (this.reader.env.monotonicMs() < this.retryAtMs) return;
+    const sampleMemory = new Reservation(this.reader.env.memory.vectorIndexes);
+    this.building = this.reader.env.jobs
       .run(BUILD_JOB, (job) => this.build(job, sampleMemory))
       // Queries do not depend on the build. If the postings cannot be read, the exact search reports that.
       .catch(() => this.abandonBuild())
@@ -135,7 +135,7 @@ export class ApproximateIndex implements DerivedIndex {
     }
     // The calibration queries are held out, because the centroids fit their training vectors too well.
     const queries = sample.splice(0, CALIBRATION_QUERIES);
-    const file = new InvertedFile(this.field, this.reader.memory.vectorIndexes);
+    const file = new InvertedFile(this.field, this.reader.env.memory.vectorIndexes);
     this.next = file;
     job.total = 2 * keys;
     const pause = (): Promise<void> | undefined => this.pause(job, file);
@@ -185,7 +185,7 @@ export class ApproximateIndex implements DerivedIndex {
     this.next?.reservation.release();
     [this.next, this.filledTo] = [undefined, ''];
     this.changesUntilBuild = 0;
-    this.retryAtMs = this.reader.monotonicMs() + RETRY_DELAY_MS;
+    this.retryAtMs = this.reader.env.monotonicMs() + RETRY_DELAY_MS;
   }
 
   private decode(value: string | undefined): readonly Float32Array[] {

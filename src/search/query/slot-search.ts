@@ -56,7 +56,7 @@ export class SlotSearch {
     this.query = parseQuery(index, request);
     const { knn, distanceNames } = this.query;
     const { sortBy } = request;
-    this.stored = new StoredPostings(reader, index, reader.monotonicMs() + request.timeoutMs);
+    this.stored = new StoredPostings(reader, index, reader.env.monotonicMs() + request.timeoutMs);
     const scorer = request.isScored ? new Scorer(index, this.stored, () => this.statistics()) : undefined;
     this.evaluator = new Evaluator(index, this.stored, scorer);
     this.order = knn === undefined ? hitOrder(index, sortBy, distanceNames) : byKnnDistance;

@@ -64,7 +64,7 @@ export class StoredPostings implements PostingSource {
 
   /** Call it regularly during long computations. */
   pause(): Promise<void> | undefined {
-    if (this.reader.monotonicMs() > this.deadlineMs) throw new CommandError(TIMEOUT_MESSAGE);
+    if (this.reader.env.monotonicMs() > this.deadlineMs) throw new CommandError(TIMEOUT_MESSAGE);
     return this.reader.yieldIfDue();
   }
 
@@ -74,7 +74,7 @@ export class StoredPostings implements PostingSource {
     if (index.partial !== undefined) await IndexStatistics.of(reader, index.id, isBackfilling).settle();
     const statistics = IndexStatistics.of(reader, index.id, isBackfilling);
     if (!statistics.isReady)
-      await reader.waitAtMost(statistics.ready, Math.max(0, this.deadlineMs - reader.monotonicMs()));
+      await reader.waitAtMost(statistics.ready, Math.max(0, this.deadlineMs - reader.env.monotonicMs()));
     if (!statistics.isReady) throw new CommandError(TIMEOUT_MESSAGE);
     return statistics;
   }

@@ -238,11 +238,6 @@ export class Checkpointer {
     };
   }
 
-  /** Called with the result of each free disk space sample. */
-  setDiskLow(isLow: boolean): void {
-    this.space.setDiskLow(isLow);
-  }
-
   /** Runs `work` exclusively: no checkpoint round and no other exclusive work runs at the same time. */
   exclusive<Result>(work: () => Promise<Result>): Promise<Result> {
     return this.withLock(() => {

@@ -54,6 +54,7 @@ export class SpaceReclaimer {
     });
   }
 
+  /** Called with the result of each free disk space sample. */
   setDiskLow(isLow: boolean): void {
     if (!this.hasDiskSample && isLow) this.mustCompactAll = true;
     this.hasDiskSample = true;

@@ -9,9 +9,8 @@
  *
  * In memory, a posting's *row* is the part after the area. Rows, terms, keys and values are latin1 strings.
  */
-import type { JobScheduler } from '../../runtime/jobs/scheduler.js';
+import type { Env } from '../../runtime/env.js';
 import type { Reservation } from '../../runtime/memory/account.js';
-import type { MemoryTree } from '../../runtime/memory/tree.js';
 import { fromLatin1 } from '../../util/bytes.js';
 import type { View } from './txn.js';
 
@@ -120,9 +119,7 @@ export interface PostingReader {
   getCurrent(row: string): Promise<{ readonly value: string | undefined } | undefined>;
   /** Structures that are told about every change. They are discarded with the state, or when leadership ends. */
   readonly derived: Map<string, DerivedIndex>;
-  readonly memory: MemoryTree;
-  readonly jobs: JobScheduler;
-  monotonicMs(): number;
+  readonly env: Pick<Env, 'jobs' | 'memory' | 'monotonicMs'>;
   /** Resolves when the promise does, or after the delay. */
   waitAtMost(promise: Promise<void>, delayMs: number): Promise<void>;
   /** Lets other clients run if the event loop's time slice is used up. */

@@ -82,7 +82,7 @@ export class ExpiryWindow {
 
   /** The earliest time at which a key may be due, or Infinity if no key has an expiry. */
   get nextMs(): number {
-    return (this.head ?? this.horizonEntry)?.expireAtMs ?? Number.POSITIVE_INFINITY;
+    return (this.entries.first ?? this.horizonEntry)?.expireAtMs ?? Number.POSITIVE_INFINITY;
   }
 
   add(entry: ExpiryEntry): void {
@@ -124,8 +124,9 @@ export class ExpiryWindow {
   takeDue(nowMs: number, limit: number, classify: (due: ExpiryEntry) => ExpiryStatus): DueEntries {
     const candidates: ExpiryEntry[] = [];
     const unknown: ExpiryEntry[] = [];
-    for (let head = this.head; candidates.length < limit && head !== undefined; head = this.head) {
-      if (head.expireAtMs > nowMs) break;
+    while (candidates.length < limit) {
+      const head = this.entries.first;
+      if (head === undefined || head.expireAtMs > nowMs) break;
       this.entries.delete(head);
       const status = classify(head);
       if (status !== 'stale') candidates.push(head);
@@ -151,12 +152,8 @@ export class ExpiryWindow {
 
   /** Drops the leading entries that are known to be stale. */
   dropStale(classify: (entry: ExpiryEntry) => ExpiryStatus): void {
-    while (this.head !== undefined && classify(this.head) === 'stale') this.entries.delete(this.head);
-  }
-
-  /** The earliest entry in memory. */
-  private get head(): ExpiryEntry | undefined {
-    return this.entries.first;
+    const { entries } = this;
+    while (entries.first !== undefined && classify(entries.first) === 'stale') entries.delete(entries.first);
   }
 
   private enforceLimit(): void {

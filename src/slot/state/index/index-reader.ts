@@ -2,7 +2,6 @@
 
 import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../../runtime/env.js';
 import { Reservation } from '../../../runtime/memory/account.js';
-import type { MemoryTree } from '../../../runtime/memory/tree.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
 import { toLatin1 } from '../../../util/bytes.js';
 import {
@@ -101,16 +100,8 @@ export class SlotPostingReader implements PostingReader {
     return values?.map((value, at) => ({ name: rows[at]!, value: value && toLatin1(value) }));
   }
 
-  get memory(): MemoryTree {
-    return this.slot.env.memory;
-  }
-
-  get jobs(): Env['jobs'] {
-    return this.slot.env.jobs;
-  }
-
-  monotonicMs(): number {
-    return this.slot.env.monotonicMs();
+  get env(): Env {
+    return this.slot.env;
   }
 
   waitAtMost(promise: Promise<void>, delayMs: number): Promise<void> {
@@ -137,7 +128,7 @@ export class SlotPostingReader implements PostingReader {
 
 class SlotIndexReader extends SlotPostingReader implements IndexReader {
   readonly changedKeys = new Set<string>();
-  readonly reservation = new Reservation(this.memory.queries);
+  readonly reservation = new Reservation(this.env.memory.queries);
   rowPrefix = '';
 
   constructor(
