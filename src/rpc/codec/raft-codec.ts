@@ -8,8 +8,6 @@
  *   `transfer`, `quiesce` or `quiesced`).
  * - An append has `varint previousIndex | varint previousTerm | varint commit`, followed by a length-prefixed
  *   run of entries. The run uses the binlog's encoding, and is empty if there are no entries.
- * - Snapshot metadata is `varint index | varint term | u8 autoLeave`, followed by four member lists. Each
- *   list is a varint count and one varint per member.
  *
  * The codec for runs is injected, so that the disk and wire formats cannot diverge and this layer does not
  * depend on storage. A leader sends the same run to every follower, so encoded runs are cached until
@@ -20,9 +18,9 @@
  */
 
 import { tagOf } from '../../cluster/peer-messages.js';
-import type { Configuration, Entry, MemberId, Message, SnapshotMetadata } from '../../raft/message.js';
+import type { Entry, Message } from '../../raft/message.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
-import { plural } from '../../util/plural.js';
+import { bool, list, struct, varint } from '../../util/layout.js';
 
 export interface GroupMessage {
   readonly groupId: number;
@@ -70,6 +68,19 @@ const KINDS = [
 
 const CODE_BY_KIND: ReadonlyMap<Message['kind'], number> = new Map(KINDS.map((kind, code) => [kind, code]));
 
+const MEMBERS = list(varint);
+const SNAPSHOT_METADATA = struct({
+  index: varint,
+  term: varint,
+  configuration: struct({
+    autoLeave: bool,
+    voters: MEMBERS,
+    votersOutgoing: MEMBERS,
+    learners: MEMBERS,
+    learnersNext: MEMBERS,
+  }),
+});
+
 export function createRaftCodec(entriesCodec: EntriesCodec): RaftCodec {
   const runs = new RunCache(entriesCodec);
   return {
@@ -116,7 +127,7 @@ function writeMessage(writer: ByteWriter, groupId: number, message: Message, run
       writeFloat(writer, message.sentAtMs);
       return;
     case 'snapshot':
-      writeSnapshotMetadata(writer, message.metadata);
+      SNAPSHOT_METADATA.write(writer, message.metadata);
       return;
     case 'readIndex':
       writer.varint(message.context);
@@ -191,7 +202,7 @@ function readBody(
         quiesced: flag,
       };
     case 'snapshot':
-      return { kind, ...envelope, metadata: readSnapshotMetadata(reader) };
+      return { kind, ...envelope, metadata: SNAPSHOT_METADATA.read(reader) };
     case 'timeoutNow':
     case 'wake':
       return { kind, ...envelope };
@@ -220,41 +231,6 @@ function readAppend(reader: ByteReader, entriesCodec: EntriesCodec) {
  */
 function detachRun(run: Buffer): Buffer {
   return run.length * 2 >= run.buffer.byteLength ? run : Buffer.from(run);
-}
-
-function writeSnapshotMetadata(writer: ByteWriter, metadata: SnapshotMetadata): void {
-  const { voters, votersOutgoing, learners, learnersNext, autoLeave } = metadata.configuration;
-  writer
-    .varint(metadata.index)
-    .varint(metadata.term)
-    .u8(autoLeave ? 1 : 0);
-  for (const members of [voters, votersOutgoing, learners, learnersNext]) {
-    writer.varint(members.length);
-    for (const member of members) writer.varint(member);
-  }
-}
-
-function readSnapshotMetadata(reader: ByteReader): SnapshotMetadata {
-  const index = reader.varint();
-  const term = reader.varint();
-  const configuration: Configuration = {
-    autoLeave: reader.u8() === 1,
-    voters: readMembers(reader),
-    votersOutgoing: readMembers(reader),
-    learners: readMembers(reader),
-    learnersNext: readMembers(reader),
-  };
-  return { index, term, configuration };
-}
-
-function readMembers(reader: ByteReader): MemberId[] {
-  const count = reader.varint();
-  // Each member takes at least a byte, so a larger count is malformed. Check that before allocating.
-  if (count > reader.remaining)
-    throw new FormatError(
-      `invalid member count ${count}: the message has only ${plural(reader.remaining, 'byte')} left`,
-    );
-  return Array.from({ length: count }, () => reader.varint());
 }
 
 const FLOAT_BYTES = Buffer.alloc(8);
