@@ -76,13 +76,17 @@ class CheckpointerHarness {
   readonly order: number[] = [];
   readonly engine = new MemoryEngine();
   readonly checkpointer: Checkpointer;
+  readonly timers: (() => void)[] = [];
 
   constructor() {
     const env = withJobs({
       monotonicMs: () => 0,
       cachedMonotonicMs: () => 0,
       wallMs: () => 0,
-      after: () => ({ cancel: () => {} }),
+      after: (_delayMs: number, run: () => void) => {
+        this.timers.push(run);
+        return { cancel: () => {} };
+      },
       defer: (run: () => void) => void setImmediate(run),
       loopIterationMs: () => 0,
       random: seededRandom(1),
@@ -176,4 +180,24 @@ test('a full slot that cannot be frozen does not trigger endless rounds', async 
   assert.equal(harness.checkpointer.shouldStallWrites(full), false);
   await harness.checkpointer.close();
   assert.equal(full.state.unfrozenBytes, 0);
+});
+
+test('an idle node with many slots omits periodic rounds, but not after it has applied an entry', async () => {
+  const harness = new CheckpointerHarness();
+  const slots = Array.from({ length: 512 }, (_, at) => harness.add(at + 1, 0));
+  for (const slot of slots) slot.rejects = true;
+  harness.checkpointer.start();
+  let [onInterval] = harness.timers;
+  const roundsIn = async (intervals: number): Promise<number> => {
+    const before = slots[0]!.freezes;
+    for (let left = intervals; left > 0; left--) {
+      onInterval!();
+      onInterval = harness.timers.at(-1);
+      await turn();
+    }
+    return slots[0]!.freezes - before;
+  };
+  assert.equal(await roundsIn(7), 3);
+  harness.checkpointer.shouldStallWrites(slots[1]!);
+  assert.equal(await roundsIn(1), 1);
 });

@@ -87,6 +87,9 @@ const MISSED_ROUNDS_MAX = 3;
  * for every four slots.
  */
 const DIRTY_SUM_INTERVAL = 32;
+/** A round visits every slot. While no entries are applied, a node omits one periodic round in a row for each this many. */
+const SLOTS_PER_OMITTED_ROUND = 256;
+const OMITTED_ROUNDS_MAX = 5;
 
 /** Shows whether the engine has a slot's current state. */
 export interface CheckpointStatus {
@@ -140,6 +143,8 @@ export class Checkpointer {
   isUncommittedFull = false;
   /** Number of calls to `shouldStallWrites`. */
   private stallChecks = 0;
+  /** Their number at the last periodic round, and the rounds that have been omitted since. */
+  private lastPeriodicRound = { stallChecks: -1, omitted: 0 };
   /** The node's committed dirty bytes as a fraction of `dirtyBytesMax`, when they were last summed. */
   private nodeFill = 0;
   private readonly pressure: WritePressure;
@@ -168,9 +173,17 @@ export class Checkpointer {
    */
   start(delayMs = this.settings.checkpointIntervalMs * this.env.random.float()): void {
     this.timer = this.env.after(delayMs, () => {
-      void this.runRound();
+      this.runPeriodicRound();
       this.start(this.settings.checkpointIntervalMs);
     });
+  }
+
+  private runPeriodicRound(): void {
+    const { stallChecks, lastPeriodicRound: last } = this;
+    const omittedMax = Math.min(OMITTED_ROUNDS_MAX, this.slots.size / SLOTS_PER_OMITTED_ROUND);
+    if (stallChecks === last.stallChecks && !this.haveStatesChanged && ++last.omitted <= omittedMax) return;
+    this.lastPeriodicRound = { stallChecks, omitted: 0 };
+    void this.runRound();
   }
 
   newStateId = (): number => this.ids.next();
