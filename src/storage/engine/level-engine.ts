@@ -43,6 +43,7 @@ import {
   type TableOptions,
   tableOptionsFor,
 } from './level-files.js';
+import { Flattening } from './level-flattening.js';
 import { DeletedRanges } from './level-reclaim.js';
 import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
 import { TableScrub } from './level-scrub.js';
@@ -107,8 +108,6 @@ const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 const BLOCK_BYTES = 2 * 1024;
 /** Point reads are random, and the buffer pool caches their results, so caching their blocks would be wasted. */
 export const UNCACHED = { fillCache: false, keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
-/** A memtable of at least this size is flushed when writes stop, because every read has to search it. */
-const IDLE_FLUSH_BYTES_MIN = 4 * 1024 * 1024;
 /** Disk space that a compaction or a reopen needs in addition to the flushed memtable. */
 const HEADROOM_BYTES = 16 * 1024 * 1024;
 const REOPEN_RETRY_MS = 100;
@@ -181,6 +180,7 @@ class LevelEngine implements Engine {
   private snapshots: LevelSnapshots;
   private readonly files: LevelFiles;
   private readonly deleted: DeletedRanges;
+  private readonly flattening = new Flattening({ first: FIRST_KEY, last: LAST_KEY });
   private readonly scrub: TableScrub;
   private tableOptions: TableOptions;
   private readonly writeBufferBytes: number;
@@ -189,8 +189,6 @@ class LevelEngine implements Engine {
   private uncheckedBytes = 0;
   /** An estimate of the memtable's size. */
   private unflushedBytes = 0;
-  /** Its value at the last periodic review. */
-  private reviewedBytes = 0;
   /** Set while the `onLargeTables` callback runs. Writes wait for it. */
   private writePause: Promise<void> | undefined;
   /** Resolves when all writes and compactions requested so far have finished. */
@@ -282,15 +280,17 @@ class LevelEngine implements Engine {
         this.deleted.addUnknown({ first: FIRST_KEY, last: LAST_KEY });
         this.scrub.start(true);
       }
+      this.refreshStats();
       if (scope === 'worthwhile') await this.review();
       else if (scope !== 'scheduled') this.deleted.startPasses();
-      this.refreshStats();
       this.scrub.startIfDue();
       // The scrub takes a step at each review, so that steady deletions cannot starve it.
       const waitsForScrub = this.scrub.isUrgent || !this.deleted.hasPasses;
       if ((waitsForScrub || scope !== 'scheduled') && (await this.scrub.step()) && waitsForScrub) return true;
-      if (!this.deleted.hasPasses || !(await this.hasSpaceToFlush())) return false;
-      const { first, last } = await this.deleted.takeSlice(this.approximateSize);
+      const mayFlatten = this.flattening.hasSlice && scope !== 'deleted';
+      if (!(this.deleted.hasPasses || mayFlatten) || !(await this.hasSpaceToFlush())) return false;
+      const passes = this.deleted.hasPasses ? this.deleted : this.flattening;
+      const { first, last } = await passes.takeSlice(this.approximateSize);
       // `compactRange` decides which levels to visit before it flushes the memtable, and would miss the table
       // with the newest deletions.
       await this.flush();
@@ -302,10 +302,7 @@ class LevelEngine implements Engine {
   }
 
   private async review(): Promise<void> {
-    const isIdle = this.unflushedBytes === this.reviewedBytes;
-    if (isIdle && this.unflushedBytes >= IDLE_FLUSH_BYTES_MIN && (await this.hasSpaceToFlush()))
-      await this.flush();
-    this.reviewedBytes = this.unflushedBytes;
+    this.flattening.review(this.levelStats.tableBytes);
     await this.deleted.startWorthwhilePasses(this.approximateSize);
   }
 
@@ -388,6 +385,7 @@ class LevelEngine implements Engine {
     this.uncheckedBytes += bytes;
     this.unflushedBytes += bytes;
     this.deleted.countWritten(bytes);
+    this.flattening.countWritten(bytes);
   }
 
   private async compact(first: Buffer, last: Buffer): Promise<void> {
