@@ -37,6 +37,9 @@ test('a new boot or address is rejected only while another process of the same n
   await assert.rejects(rejectClone(manager.state(), registration(8000, 2, 'bb'), respondAfter3s), {
     code: 'DATA_LOSS',
   });
+
+  const noProbe = () => assert.fail('the caller would give up during the probe, and start');
+  await assert.rejects(rejectClone(manager.state(), registration(8000, 0, ''), noProbe), /an outdated copy/);
 });
 
 test('a replica with lost writes is the first risk, and is not rebuilt', async () => {

@@ -7,8 +7,9 @@
  * value. Before recording a new start or address, the placement manager therefore checks whether the node is
  * still running at its recorded address. If nothing responds there, the registration is accepted.
  *
- * Accepting a clone at a new address stops the original, so a busy original gets as long to respond as the
- * failure detector would give it. A machine that is gone delays its successor by that long.
+ * Accepting a clone at a new address stops the original, so a busy original gets several seconds to respond. A
+ * machine that is gone delays its successor by that long. A starting node does not wait as long for its first answer,
+ * so every rejection that needs no probe comes first.
  */
 
 import { hostPort } from '../../rpc/security/credentials.js';
@@ -16,8 +17,10 @@ import type { ExchangeResponse } from '../../rpc/services/address-service.js';
 import { formatCloneRejection } from '../../rpc/transport/known-boots.js';
 import { PmError } from '../errors.js';
 import type { State } from '../model.js';
-import type { Registration } from './registration.js';
-import { LIVENESS_TIMEOUT_MS } from './registry.js';
+import { type Registration, rejectStaleDataDirectory } from './registration.js';
+
+/** Shorter than the deadline of the `Register` call, so that the caller receives the verdict. */
+const NEW_ADDRESS_PROBE_MS = 4000;
 
 /** Returns the identity of the node that responds at a peer address, if any. */
 export type IdentifyNode = (address: string, timeoutMs?: number) => Promise<ExchangeResponse | undefined>;
@@ -30,10 +33,11 @@ export async function rejectClone(
   const { registrationKey, address, boot } = registration;
   const node = state.nodes.find((known) => known.registrationKey === registrationKey);
   if (node === undefined) return;
+  rejectStaleDataDirectory(node, boot);
   const isSameAddress = node.host === address.host && node.peerPort === address.peerPort;
   if (isSameAddress && (boot === undefined || boot.id === node.boot?.id)) return;
   const recorded = hostPort(node.host, node.peerPort);
-  const running = await identify(recorded, isSameAddress ? undefined : LIVENESS_TIMEOUT_MS);
+  const running = await identify(recorded, isSameAddress ? undefined : NEW_ADDRESS_PROBE_MS);
   if (running?.clusterId !== state.cluster.clusterId || running.nodeId !== node.nodeId) return;
   // The responder may be the registering process itself, because a process that listens on all interfaces
   // also responds at its former address. Each start has a random id (`boot.id`) that tells the two apart. A
