@@ -8,6 +8,7 @@ import { after, before, test } from 'node:test';
 import { commandTable, lookupCommand } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { reasonMissing } from '../../testkit/debian.js';
+import { freePort } from '../../testkit/ports.js';
 import { RealRedis } from '../../testkit/redis-server.js';
 import { FakeSession, fakeTable } from '../commands/fake-node.js';
 import { splitArgs } from '../commands/harness.js';
@@ -122,7 +123,8 @@ let redis: RealRedis;
 
 before(async () => {
   if (skip) return;
-  redis = await RealRedis.start(['--cluster-enabled', 'yes', '--enable-debug-command', 'yes']);
+  const cluster = ['--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`];
+  redis = await RealRedis.start([...cluster, '--enable-debug-command', 'yes']);
   await redis.send(splitArgs('cluster addslotsrange 0 16383'));
 });
 
