@@ -1,15 +1,19 @@
-/** Tests that an idle engine compacts a bulk load into one level, and leaves its tables alone after a few writes. */
+/** Tests that an idle engine compacts a bulk load into one level, but not a few writes, and not a corrupt table. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Engine } from '../../src/storage/engine/engine.js';
 import { openEngineDirectory } from '../../src/storage/engine/engine-directory.js';
+import { filterTableFiles, listFileNames } from '../../src/storage/engine/level-check.js';
 import { readManifest } from '../../src/storage/engine/level-manifest.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { putRow, rowKey, SYNCED } from './level-helpers.js';
 
 const ROWS = 5000;
 const STRIDE = 10;
+const FIRST_SLICE = /Manual compaction at level-\d from '\\x00/;
 
 /** Writes about 5 MB, in rows from the whole key range. */
 async function writeStripe(engine: Engine, stripe: number, values: Buffer[]): Promise<void> {
@@ -21,9 +25,13 @@ async function writeStripe(engine: Engine, stripe: number, values: Buffer[]): Pr
   );
 }
 
+async function review(engine: Engine): Promise<void> {
+  if (await engine.reclaimSpace!('worthwhile')) while (await engine.reclaimSpace!('scheduled'));
+}
+
 async function rest(engine: Engine): Promise<void> {
-  for (let review = 0; review < 2; review++)
-    if (await engine.reclaimSpace!('worthwhile')) while (await engine.reclaimSpace!('scheduled'));
+  await review(engine);
+  await review(engine);
 }
 
 test('a bulk load is flattened while nothing is written, and a small change is not', async (t) => {
@@ -33,22 +41,42 @@ test('a bulk load is flattened while nothing is written, and a small change is n
   try {
     for (let stripe = 0; stripe < STRIDE; stripe++) {
       await writeStripe(engine, stripe, values);
-      assert.equal(await engine.reclaimSpace!('worthwhile'), false, 'the load goes on');
+      await review(engine);
     }
-    assert.equal(await engine.reclaimSpace!('worthwhile'), true, 'the first slice');
+    assert.equal(await engine.reclaimSpace!('worthwhile'), true, 'the pass begins');
     await engine.write([putRow(0, values[0]!)], SYNCED);
-    assert.equal(await engine.reclaimSpace!('scheduled'), false, 'a write pauses the pass');
+    while (await engine.reclaimSpace!('scheduled'));
+    assert.doesNotMatch(await readFile(join(path, 'LOG'), 'utf8'), FIRST_SLICE, 'a write pauses it');
     await rest(engine);
     const tables = [...(await readManifest(path)).tables.values()];
-    const lastLevel = Math.max(...tables.map(({ level }) => level));
-    const above = tables.filter(({ level }) => level < lastLevel);
-    assert.ok(above.length <= 1 && above.every(({ bytes }) => bytes < 20_000), 'only the late row is above');
+    // The write that checks a compaction for errors leaves a table without data.
+    assert.equal(new Set(tables.filter(({ bytes }) => bytes > 1000).map(({ level }) => level)).size, 1);
+    assert.match(await readFile(join(path, 'LOG'), 'utf8'), FIRST_SLICE);
 
     await writeStripe(engine, 3, values);
     await rest(engine);
-    assert.deepEqual([...(await readManifest(path)).tables.values()], tables);
+    assert.deepEqual([...(await readManifest(path)).tables.values()].slice(0, -1), tables);
     const stored = await engine.getMany(values.map((_, row) => rowKey(row)));
     assert.ok(stored.every((value, row) => value?.equals(values[row]!)));
+  } finally {
+    await engine.close();
+  }
+});
+
+test('the tables are verified before they are flattened', async (t) => {
+  const path = temporaryDirectory(t);
+  const values: Buffer[] = [];
+  let engine = await openEngineDirectory(path);
+  await writeStripe(engine, 0, values);
+  await engine.close();
+  engine = await openEngineDirectory(path);
+  try {
+    const table = join(path, filterTableFiles(await listFileNames(path))[0]!);
+    const bytes = await readFile(table);
+    bytes[bytes.length >> 1]! ^= 1;
+    await writeFile(table, bytes, { flag: 'r+' });
+    await writeStripe(engine, 1, values);
+    await assert.rejects(rest(engine), /checksum mismatch/);
   } finally {
     await engine.close();
   }

@@ -108,6 +108,8 @@ const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 const BLOCK_BYTES = 2 * 1024;
 /** Point reads are random, and the buffer pool caches their results, so caching their blocks would be wasted. */
 export const UNCACHED = { fillCache: false, keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
+/** A memtable of at least this size is flushed when writes stop, because reads search it and size estimates omit it. */
+const IDLE_FLUSH_BYTES_MIN = 4 * 1024 * 1024;
 /** Disk space that a compaction or a reopen needs in addition to the flushed memtable. */
 const HEADROOM_BYTES = 16 * 1024 * 1024;
 const REOPEN_RETRY_MS = 100;
@@ -278,11 +280,12 @@ class LevelEngine implements Engine {
     return this.runExclusive(async () => {
       if (scope === 'all') {
         this.deleted.addUnknown({ first: FIRST_KEY, last: LAST_KEY });
+        this.flattening.cancel();
         this.scrub.start(true);
       }
-      this.refreshStats();
       if (scope === 'worthwhile') await this.review();
       else if (scope !== 'scheduled') this.deleted.startPasses();
+      this.refreshStats();
       this.scrub.startIfDue();
       // The scrub takes a step at each review, so that steady deletions cannot starve it.
       const waitsForScrub = this.scrub.isUrgent || !this.deleted.hasPasses;
@@ -302,7 +305,10 @@ class LevelEngine implements Engine {
   }
 
   private async review(): Promise<void> {
-    this.flattening.review(this.levelStats.tableBytes);
+    // A compaction would give a corrupt row a valid checksum, so the tables are verified first.
+    if (this.flattening.review(this.levelStats.tableBytes)) this.scrub.start(true);
+    const mayFlush = this.flattening.isIdle && this.unflushedBytes >= IDLE_FLUSH_BYTES_MIN;
+    if (mayFlush && (await this.hasSpaceToFlush())) await this.flush();
     await this.deleted.startWorthwhilePasses(this.approximateSize);
   }
 

@@ -4,7 +4,7 @@
  * LevelDB compacts a table once about a hundred reads have had to look past it (`allowed_seeks` in `version_set.cc`).
  * Keys are hashed, so random reads look past every table above the last level. Even one small table thus makes them
  * rewrite the whole tree, and they run at half their speed until that is done. After a bulk load, the engine does this
- * work ahead of the reads. After fewer writes it leaves the memtable alone, which is far cheaper to search.
+ * work ahead of the reads.
  */
 import { findSliceEnd, type KeySpan, type SizeEstimator } from './level-reclaim.js';
 
@@ -17,7 +17,7 @@ export class Flattening {
   private writtenBytes = 0;
   private hasWrittenSinceReview = false;
   /** True if nothing has been written since the review before the latest one. */
-  private isIdle = false;
+  isIdle = false;
   private rest: KeySpan | undefined;
 
   constructor(private readonly allKeys: KeySpan) {}
@@ -33,14 +33,21 @@ export class Flattening {
     this.isIdle = false;
   }
 
-  /** Called periodically. */
-  review(tableBytes: number): void {
+  /** Called periodically. Returns true if a pass begins. */
+  review(tableBytes: number): boolean {
     this.isIdle = !this.hasWrittenSinceReview;
     this.hasWrittenSinceReview = false;
     if (!this.isIdle || this.writtenBytes < Math.max(WRITTEN_BYTES_MIN, WRITTEN_SHARE_MIN * tableBytes))
-      return;
+      return false;
     this.writtenBytes = 0;
     this.rest = this.allKeys;
+    return true;
+  }
+
+  /** Called when a full compaction is requested, which has the same effect. */
+  cancel(): void {
+    this.writtenBytes = 0;
+    this.rest = undefined;
   }
 
   async takeSlice(approximateSize: SizeEstimator): Promise<KeySpan> {
