@@ -87,7 +87,7 @@ const MISSED_ROUNDS_MAX = 3;
  * for every four slots.
  */
 const DIRTY_SUM_INTERVAL = 32;
-/** A round visits every slot. While no entries are applied, a node omits one periodic round in a row for each this many. */
+/** A round visits every slot, so an idle node lengthens its interval by one period for each this many slots. */
 const SLOTS_PER_OMITTED_ROUND = 256;
 const OMITTED_ROUNDS_MAX = 5;
 
@@ -143,7 +143,7 @@ export class Checkpointer {
   isUncommittedFull = false;
   /** Number of calls to `shouldStallWrites`. */
   private stallChecks = 0;
-  /** Their number at the last periodic round, and the rounds that have been omitted since. */
+  /** `stallChecks` advances with each entry, so an unchanged value shows that the node has been idle since that round. */
   private lastPeriodicRound = { stallChecks: -1, omitted: 0 };
   /** The node's committed dirty bytes as a fraction of `dirtyBytesMax`, when they were last summed. */
   private nodeFill = 0;

@@ -16,7 +16,7 @@ export class Flattening {
   /** The bytes written since the latest pass began. */
   private writtenBytes = 0;
   private hasWrittenSinceReview = false;
-  /** True if nothing has been written since the review before the latest one. */
+  /** True once a whole review interval has passed without a write, until the next write. */
   isIdle = false;
   private rest: KeySpan | undefined;
 
