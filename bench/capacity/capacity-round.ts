@@ -23,8 +23,8 @@ export type Phase = 'load' | Workload;
 
 /** What may happen to the server between the load and the workloads. */
 export const EVENTS = ['split', 'restart'] as const;
-/** An idle Talus node starts to flatten its tree within five checkpoint intervals. */
-const REST_SECONDS = 25;
+/** An idle Talus node flushes LevelDB's memtable after two checkpoint intervals. */
+const REST_SECONDS = 12;
 
 export interface RoundPlan {
   readonly keys: number;

@@ -55,7 +55,7 @@ import { nodeMemoryBytes, peerStreamBytesMax } from './config/memory-defaults.js
 import {
   engineOpenDiskBytes,
   limitAccounts,
-  openTablesMax,
+  tableLimits,
   transportLimits,
   writeBufferBytes,
 } from './config/memory-limits.js';
@@ -182,7 +182,7 @@ export function realDisk(config: NodeConfig, env?: Env): NodeDisk {
   const memoryBytes = nodeMemoryBytes(memoryLimits(), config.memoryPercent);
   const options = {
     isSmallNode: memoryBytes <= SMALL_NODE_BYTES_MAX,
-    openFilesMax: openTablesMax(poolBytes, memoryBytes),
+    ...tableLimits(poolBytes, memoryBytes),
     writeBufferBytes: writeBufferBytes(poolBytes),
     freeBytesMin,
     reopenFreeBytesMin: Math.min(engineOpenDiskBytes(poolBytes), freeBytesMin * CRITICAL_FRACTION),

@@ -8,7 +8,7 @@ import { memoryDefaults, peerStreamBytesMax } from '../../src/node/config/memory
 import {
   heapShortfallBytes,
   limitAccounts,
-  openTablesMax,
+  tableLimits,
   transportLimits,
   writeBufferBytes,
 } from '../../src/node/config/memory-limits.js';
@@ -30,7 +30,8 @@ test('the budgets of a node fit into its container and its heap', () => {
       const limits = { totalBytes: mib * MIB, heapBytes: heapMib * MIB };
       const config = { ...LARGEST, ...memoryDefaults(limits) };
       const { poolBytes } = config;
-      const engineBytes = 2 * writeBufferBytes(poolBytes) + openTablesMax(poolBytes, mib * MIB) * 96 * 1024;
+      const { openFilesMax, indexBytesMax } = tableLimits(poolBytes, mib * MIB);
+      const engineBytes = 2 * writeBufferBytes(poolBytes) + openFilesMax * 96 * 1024 + 2 * indexBytesMax;
       assert.ok(
         1.4 * (poolBytes + dirtyBytesLimit(config)) + engineBytes + 150 * MIB < mib * MIB,
         `${mib} MiB`,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logMemoryBytesLimit } from '../../src/node/config/config.js';
-import { heapShortfallBytes, openTablesMax, writeBufferBytes } from '../../src/node/config/memory-limits.js';
+import { heapShortfallBytes, tableLimits, writeBufferBytes } from '../../src/node/config/memory-limits.js';
 import { monitorGarbage } from '../../src/runtime/memory/garbage-monitor.js';
 import { run } from '../../testkit/child.js';
 import { VirtualClock } from '../pm/virtual-env.js';
@@ -11,10 +11,15 @@ import { VirtualClock } from '../pm/virtual-env.js';
 const MIB = 1024 * 1024;
 const TABLE_MEMORY_MIB = 96 / 1024;
 
-test("open LevelDB tables get a quarter of the pool size or a sixteenth of the node's memory, within a limit", () => {
-  assert.equal(openTablesMax(384 * MIB, 1024 * MIB) * TABLE_MEMORY_MIB, 96);
-  assert.equal(openTablesMax(16 * MIB, 3072 * MIB) * TABLE_MEMORY_MIB, 192);
-  assert.equal(openTablesMax(1024 * 1024 * MIB, 4096 * 1024 * MIB), 8192);
+test("the indexes of tables get a quarter of the pool size or a sixteenth of the node's memory", () => {
+  const totalMib = (poolMib: number, memoryMib: number): number => {
+    const { openFilesMax, indexBytesMax } = tableLimits(poolMib * MIB, memoryMib * MIB);
+    return openFilesMax * TABLE_MEMORY_MIB + (2 * indexBytesMax) / MIB;
+  };
+  assert.equal(totalMib(384, 1024), 96);
+  assert.equal(totalMib(16, 3072), 192);
+  assert.equal(totalMib(16, 256), 16);
+  assert.equal(tableLimits(1024 * 1024 * MIB, 4096 * 1024 * MIB).openFilesMax, 128);
 });
 
 test('the memtable size follows the pool size, within limits', () => {

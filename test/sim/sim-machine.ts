@@ -12,7 +12,7 @@ import { type ActivityDeps, ActivityReader } from '../../src/node/admin/activity
 import { createNodeServices } from '../../src/node/admin/node-services.js';
 import type { NodeServices } from '../../src/node/clients/session-deps.js';
 import type { NodeSettings } from '../../src/node/config/settings.js';
-import { openEngineStack } from '../../src/node/disk/engine-stack.js';
+import { inlinePolicy, openEngineStack } from '../../src/node/disk/engine-stack.js';
 import type { Identity } from '../../src/node/identity/data-directory.js';
 import { Node } from '../../src/node/node.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
@@ -271,7 +271,7 @@ export class SimMachine {
       files,
       openEngine: async (owner) => {
         const tree = (await deps.watch?.engine(this, this.engine)) ?? this.engine;
-        return openEngineStack(tree, { ...owner, env: proc, files }, deps.settings.slot);
+        return openEngineStack(tree, { ...owner, env: proc, files }, inlinePolicy(proc, deps.settings.slot));
       },
       syncMark: {
         read: async () => this.synced,

@@ -8,6 +8,7 @@ import { realEnv } from '../../testkit/real-env.js';
 
 const OPTIONS = {
   openFilesMax: 100,
+  indexBytesMax: 1024 * 1024,
   writeBufferBytes: 1024 * 1024,
   freeBytesMin: 0,
   reopenFreeBytesMin: 0,

@@ -5,6 +5,7 @@
 import { defaultLimits, type TransportLimits } from '../../rpc/transport/limits.js';
 import type { MemoryTree } from '../../runtime/memory/tree.js';
 import type { MemoryLimits } from '../../runtime/memory-limit.js';
+import { OPEN_FILES_MAX } from '../../storage/engine/level-files.js';
 import { dirtyBytesLimit, MIB, type NodeConfig } from './config.js';
 import { accountedBytesMax, heapOverheadBytes, memoryDefaults, nodeMemoryBytes } from './memory-defaults.js';
 
@@ -47,29 +48,25 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
 
 /** Memory used by the index and filter of one open LevelDB table file, if its rows are pointers. */
 const TABLE_MEMORY_BYTES = 96 * 1024;
-/** Maximum number of open table files. Each uses a file descriptor. */
-const OPEN_TABLES_MAX = 8192;
 
 /**
- * Returns how many table files the engine may keep open. A read that has to open one takes twenty times as long, so
- * they may use a quarter of the buffer pool's size, or a sixteenth of the node's memory if that is more.
+ * Returns the limits on the indexes and filters of table files. A read that has to load an index takes twenty times as
+ * long, so they may use a quarter of the buffer pool's size, or a sixteenth of the node's memory if that is more. LevelDB
+ * gets up to a third of that, and the point reads of the event loop and of the storage thread share the rest.
  */
-export function openTablesMax(poolBytes: number, memoryBytes: number): number {
-  return Math.min(
-    Math.floor(Math.max(poolBytes / 4, memoryBytes / 16) / TABLE_MEMORY_BYTES),
-    OPEN_TABLES_MAX,
-  );
+export function tableLimits(
+  poolBytes: number,
+  memoryBytes: number,
+): { readonly openFilesMax: number; readonly indexBytesMax: number } {
+  const bytes = Math.max(poolBytes / 4, memoryBytes / 16);
+  const openFilesMax = Math.min(OPEN_FILES_MAX, Math.floor(bytes / 3 / TABLE_MEMORY_BYTES));
+  return { openFilesMax, indexBytesMax: Math.floor((bytes - openFilesMax * TABLE_MEMORY_BYTES) / 2) };
 }
 
 const WRITE_BUFFER_BYTES_MIN = 16 * MIB;
 const WRITE_BUFFER_BYTES_MAX = 32 * MIB;
 
-/**
- * Returns the size of the engine's memtable. LevelDB compacts a table file, however small, if reads often
- * search it without finding their key. Under many random reads, each flushed memtable is therefore soon
- * merged with the rest of the data, which is all rewritten. A larger memtable makes that less frequent,
- * but every read has to search it.
- */
+/** Returns the size of the engine's memtable. Each flush rewrites the level below it, so a larger one saves compactions. */
 export function writeBufferBytes(poolBytes: number): number {
   return Math.max(WRITE_BUFFER_BYTES_MIN, Math.min(Math.floor(poolBytes / 16), WRITE_BUFFER_BYTES_MAX));
 }

@@ -4,24 +4,28 @@ import { InlineReads } from '../../slot/state/pool/inline-reads.js';
 import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
 import { openChecksumEngine } from '../../storage/engine/checksum-engine.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import type { InlinePolicy } from '../../storage/file-reader.js';
 import type { Files } from '../../storage/files.js';
 import type { ValueLogOwner } from '../../storage/values/options.js';
 import { openValueLogEngine } from '../../storage/values/value-log-engine.js';
+
+export function inlinePolicy(env: Env, settings: { readonly inlineReadMicros?: number }): InlinePolicy {
+  const inlineReads = new InlineReads(settings);
+  return (read) => {
+    const startedMs = inlineReads.begin(env);
+    if (startedMs === undefined) return undefined;
+    const result = read();
+    inlineReads.end(env, startedMs);
+    return result;
+  };
+}
 
 /** Closes `tree` if it fails. */
 export async function openEngineStack(
   tree: Engine,
   deps: ValueLogOwner & { readonly env: Env; readonly files: Files },
-  settings: { readonly inlineReadMicros?: number } = {},
+  readInline = inlinePolicy(deps.env, {}),
 ): Promise<Engine> {
-  const inlineReads = new InlineReads(settings);
-  const readInline = <Result>(read: () => Result): Result | undefined => {
-    const startedMs = inlineReads.begin(deps.env);
-    if (startedMs === undefined) return undefined;
-    const result = read();
-    inlineReads.end(deps.env, startedMs);
-    return result;
-  };
   try {
     return await openValueLogEngine(await openChecksumEngine(tree), {
       ...deps,

@@ -7,6 +7,7 @@ export const SCRATCH_DIRECTORY = 'engine-process';
 /** See `LevelEngineOptions`, `ReopeningEngineDeps` and `InlineReads`. */
 export interface EngineOptions {
   readonly openFilesMax: number;
+  readonly indexBytesMax: number;
   readonly writeBufferBytes: number;
   readonly freeBytesMin: number;
   readonly reopenFreeBytesMin: number;

@@ -11,18 +11,24 @@ import type { Engine } from '../../storage/engine/engine.js';
 import { openEngineDirectory } from '../../storage/engine/engine-directory.js';
 import { exhaustMmapLimit } from '../../storage/engine/level-process.js';
 import { openReopeningEngine } from '../../storage/engine/reopening-engine.js';
+import type { InlinePolicy } from '../../storage/file-reader.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { EngineServer, type Host } from '../../storage/thread/engine-server.js';
 import { inlineBufferGlobal } from '../../util/bytes.js';
-import { openEngineStack } from './engine-stack.js';
+import { inlinePolicy, openEngineStack } from './engine-stack.js';
 import { SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data.js';
 
 const { dataDir, options, valueLog, isSuspect } = workerData as StorageThreadData;
 
-function openDatabase({ log }: Env, host: Host, suspect: boolean): Promise<Engine> {
+function openDatabase({ log }: Env, host: Host, readInline: InlinePolicy, suspect: boolean): Promise<Engine> {
   return openEngineDirectory(join(dataDir, 'engine'), {
     ...options,
     suspect,
+    readInline,
+    onLookupsDisabled: (error) =>
+      log.warn("cannot follow the storage engine's files; reads are slower until the node restarts", {
+        why: String(error),
+      }),
     owner: host.database,
     onLargeTables: () =>
       exhaustMmapLimit(join(dataDir, SCRATCH_DIRECTORY)).catch((error) =>
@@ -42,13 +48,14 @@ inlineBufferGlobal();
 new EngineServer(parentPort!, async (host) => {
   const env = systemEnv(host.log);
   const files = { ...nodeFiles(dataDir), remove: host.removeFile };
+  const readInline = inlinePolicy(env, options);
   let opens = 0;
   const tree = await openReopeningEngine({
     env,
-    open: () => openDatabase(env, host, isSuspect && opens++ === 0),
+    open: () => openDatabase(env, host, readInline, isSuspect && opens++ === 0),
     freeBytes: files.freeBytes,
     reopenFreeBytesMin: options.reopenFreeBytesMin,
   });
   const { listener, mayCreate } = host;
-  return openEngineStack(tree, { env, files, settings: valueLog, listener, mayCreate }, options);
+  return openEngineStack(tree, { env, files, settings: valueLog, listener, mayCreate }, readInline);
 });

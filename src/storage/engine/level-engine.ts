@@ -13,6 +13,8 @@
  *   (`storage/engine/level-files.ts`).
  * - The disk space of deleted rows is freed only when new writes cause a compaction. `reclaimSpace` compacts
  *   them on request (`level-reclaim.ts`).
+ * - Random reads make LevelDB rewrite the whole tree, so they go directly to the table files
+ *   (`storage/lookup/table-lookup.ts`).
  *
  * Recovered data needs no workaround to be durable. When LevelDB opens a database, it converts the old log
  * into a table file, and syncs it together with the MANIFEST (`reuse_logs` is off).
@@ -24,6 +26,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import { syncDirectory } from '../../util/sync-directory.js';
 import { isDiskFull } from '../disk-full.js';
+import type { InlinePolicy } from '../file-reader.js';
+import { TableFollower } from '../lookup/table-follower.js';
+import { ASK_DATABASE, TableLookup, type TableUpdate } from '../lookup/table-lookup.js';
+import { nodeFiles } from '../node-files.js';
 import {
   EMPTY_ENGINE_STATS,
   type Engine,
@@ -43,7 +49,6 @@ import {
   type TableOptions,
   tableOptionsFor,
 } from './level-files.js';
-import { Flattening } from './level-flattening.js';
 import { DeletedRanges } from './level-reclaim.js';
 import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
 import { TableScrub } from './level-scrub.js';
@@ -59,12 +64,14 @@ export interface DatabaseOptions extends TableOptions {
   readonly cacheSize: number;
   readonly writeBufferSize: number;
   readonly blockSize: number;
+  readonly compression: boolean;
   readonly multithreading: boolean;
 }
 
 /** Another thread's handle on the same database. It is opened before the engine's, and closed after it. */
 export interface DatabaseOwner {
   open(options: DatabaseOptions): Promise<void>;
+  updateTables(update: TableUpdate): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -74,6 +81,12 @@ export interface LevelEngineOptions extends TableLimits {
   readonly cacheBytes?: number;
   /** The size at which a memtable is flushed. Two memtables may exist at once. */
   readonly writeBufferBytes?: number;
+  /** The memory that the point reads of one thread may use for the indexes and filters of table files. */
+  readonly indexBytesMax?: number;
+  /** By default, all point reads block the event loop. */
+  readonly readInline?: InlinePolicy;
+  /** Called if all point reads have to go through LevelDB until it is opened again. */
+  readonly onLookupsDisabled?: (error: unknown) => void;
   /** The total size of the existing table files. */
   readonly tableBytes?: number;
   /** True if their checksums must be verified as soon as possible. */
@@ -103,16 +116,19 @@ const [FIRST_KEY, LAST_KEY] = [Buffer.from([0]), Buffer.alloc(16, 0xff)];
 const BEYOND_ALL_KEYS = Buffer.alloc(17, 0xff);
 
 const CACHE_BYTES = 8 * 1024 * 1024;
+const INDEX_BYTES_MAX = 16 * 1024 * 1024;
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
-/** Reading a row costs decompressing its whole block. Smaller blocks would need larger indexes in memory. */
+/** Reading a row costs reading its whole block. Smaller blocks would need larger indexes in memory. */
 const BLOCK_BYTES = 2 * 1024;
 /** Point reads are random, and the buffer pool caches their results, so caching their blocks would be wasted. */
 export const UNCACHED = { fillCache: false, keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
-/** A memtable of at least this size is flushed when writes stop, because reads search it and size estimates omit it. */
+/** A memtable of at least this size is flushed when writes stop, because size estimates omit it. */
 const IDLE_FLUSH_BYTES_MIN = 4 * 1024 * 1024;
 /** Disk space that a compaction or a reopen needs in addition to the flushed memtable. */
 const HEADROOM_BYTES = 16 * 1024 * 1024;
 const REOPEN_RETRY_MS = 100;
+/** Compactions continue after the last write, and the files that they delete keep their disk space until they are closed. */
+const FOLLOW_INTERVAL_MS = 1000;
 
 /**
  * Number of operations added to a native batch between two yields to the event loop. Each operation may be
@@ -165,6 +181,8 @@ function databaseOptions(options: LevelEngineOptions, tables: TableOptions): Dat
     cacheSize: options.cacheBytes ?? CACHE_BYTES,
     writeBufferSize: memtableBytes(options),
     blockSize: BLOCK_BYTES,
+    // Hashes and pointers shrink by only 30%, and decompressing them would take half of a lookup.
+    compression: false,
     multithreading: options.owner !== undefined,
     ...tables,
   };
@@ -182,7 +200,9 @@ class LevelEngine implements Engine {
   private snapshots: LevelSnapshots;
   private readonly files: LevelFiles;
   private readonly deleted: DeletedRanges;
-  private readonly flattening = new Flattening({ first: FIRST_KEY, last: LAST_KEY });
+  private lookup!: TableLookup;
+  private follower!: TableFollower;
+  private followTimer: NodeJS.Timeout | undefined;
   private readonly scrub: TableScrub;
   private tableOptions: TableOptions;
   private readonly writeBufferBytes: number;
@@ -191,6 +211,7 @@ class LevelEngine implements Engine {
   private uncheckedBytes = 0;
   /** An estimate of the memtable's size. */
   private unflushedBytes = 0;
+  private hasWrittenSinceReview = false;
   /** Set while the `onLargeTables` callback runs. Writes wait for it. */
   private writePause: Promise<void> | undefined;
   /** Resolves when all writes and compactions requested so far have finished. */
@@ -212,7 +233,7 @@ class LevelEngine implements Engine {
     this.writeBufferBytes = memtableBytes(options);
     this.files = new LevelFiles(database.location, options.logFileBytesMax ?? LOG_FILE_BYTES_MAX);
     this.snapshots = new LevelSnapshots(database);
-    this.reads = new ReadBatcher((keys) => this.whenOpen(() => this.snapshots.getMany(keys)));
+    this.reads = new ReadBatcher((keys) => this.whenOpen(() => this.readMany(keys)));
   }
 
   async start(): Promise<void> {
@@ -220,7 +241,8 @@ class LevelEngine implements Engine {
     if (rows > 0) this.options.onRepaired?.(rows);
     await this.deleted.load();
     this.refreshStats();
-    await this.afterOpen();
+    await this.afterOpen(rows > 0 ? this.options.suspectKeys : []);
+    this.followTimer = setTimeout(() => void this.followTables(), FOLLOW_INTERVAL_MS).unref();
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
@@ -230,7 +252,8 @@ class LevelEngine implements Engine {
   /** Unlike the other reads, this one holds no snapshot. */
   getNow(key: Buffer): InlineRead {
     if (this.reopening !== undefined || this.isClosing) return NOT_READY;
-    return this.database.getSync(key, UNCACHED);
+    const found = this.lookup.getNow(key);
+    return found === ASK_DATABASE ? this.database.getSync(key, UNCACHED) : found;
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
@@ -280,7 +303,6 @@ class LevelEngine implements Engine {
     return this.runExclusive(async () => {
       if (scope === 'all') {
         this.deleted.addUnknown({ first: FIRST_KEY, last: LAST_KEY });
-        this.flattening.cancel();
         this.scrub.start(true);
       }
       if (scope === 'worthwhile') await this.review();
@@ -290,10 +312,8 @@ class LevelEngine implements Engine {
       // The scrub takes a step at each review, so that steady deletions cannot starve it.
       const waitsForScrub = this.scrub.isUrgent || !this.deleted.hasPasses;
       if ((waitsForScrub || scope !== 'scheduled') && (await this.scrub.step()) && waitsForScrub) return true;
-      const mayFlatten = this.flattening.hasSlice && scope !== 'deleted';
-      if (!(this.deleted.hasPasses || mayFlatten) || !(await this.hasSpaceToFlush())) return false;
-      const passes = this.deleted.hasPasses ? this.deleted : this.flattening;
-      const { first, last } = await passes.takeSlice(this.approximateSize);
+      if (!this.deleted.hasPasses || !(await this.hasSpaceToFlush())) return false;
+      const { first, last } = await this.deleted.takeSlice(this.approximateSize);
       // `compactRange` decides which levels to visit before it flushes the memtable, and would miss the table
       // with the newest deletions.
       await this.flush();
@@ -305,9 +325,8 @@ class LevelEngine implements Engine {
   }
 
   private async review(): Promise<void> {
-    // A compaction would give a corrupt row a valid checksum, so the tables are verified first.
-    if (this.flattening.review(this.levelStats.tableBytes)) this.scrub.start(true);
-    const mayFlush = this.flattening.isIdle && this.unflushedBytes >= IDLE_FLUSH_BYTES_MIN;
+    const mayFlush = !this.hasWrittenSinceReview && this.unflushedBytes >= IDLE_FLUSH_BYTES_MIN;
+    this.hasWrittenSinceReview = false;
     if (mayFlush && (await this.hasSpaceToFlush())) await this.flush();
     await this.deleted.startWorthwhilePasses(this.approximateSize);
   }
@@ -325,6 +344,7 @@ class LevelEngine implements Engine {
 
   async close(): Promise<void> {
     this.isClosing = true;
+    clearTimeout(this.followTimer);
     await this.operationQueue;
     await this.reads.settled();
     await this.closeDatabase();
@@ -354,7 +374,18 @@ class LevelEngine implements Engine {
     } finally {
       this.snapshots.retire();
       this.refreshStats();
+      await this.follower.catchUp();
     }
+  }
+
+  private async followTables(): Promise<void> {
+    await this.runExclusive(() => this.follower.catchUp());
+    if (!this.isClosing) this.followTimer!.refresh();
+  }
+
+  private readMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+    const readDatabase = (some: readonly Buffer[]) => this.whenOpen(() => this.snapshots.getMany(some));
+    return this.lookup.getMany(keys, readDatabase, this.options.readInline ?? ((read) => read()));
   }
 
   private async whenOpen<Result>(read: () => Promise<Result>): Promise<Result> {
@@ -376,6 +407,7 @@ class LevelEngine implements Engine {
         native._del(write.key);
         this.deleted.add(write.key);
       }
+      this.follower.beforeWrite(write.key);
       bytes += write.key.length;
       if (++operations < SLICE_OPERATIONS && bytes < SLICE_BYTES) continue;
       this.countWritten(bytes);
@@ -391,13 +423,14 @@ class LevelEngine implements Engine {
     this.uncheckedBytes += bytes;
     this.unflushedBytes += bytes;
     this.deleted.countWritten(bytes);
-    this.flattening.countWritten(bytes);
+    this.hasWrittenSinceReview = true;
   }
 
   private async compact(first: Buffer, last: Buffer): Promise<void> {
     await this.mutate(() => this.database.compactRange(first, last));
     // `compactRange` does not report errors, but LevelDB rejects every write after one. This no-op write
     // surfaces the error.
+    this.follower.beforeWrite(UNUSED_KEY);
     await this.mutate(() => this.database.del(UNUSED_KEY, { sync: true }));
   }
 
@@ -459,12 +492,29 @@ class LevelEngine implements Engine {
     }
   }
 
-  private async afterOpen(): Promise<void> {
+  private async afterOpen(rewritten: readonly SuspectKey[] = []): Promise<void> {
+    const { owner, indexBytesMax = INDEX_BYTES_MAX, onLookupsDisabled } = this.options;
+    const path = this.database.location;
     await this.files.afterOpen();
+    this.lookup = new TableLookup(nodeFiles(path));
+    this.follower = new TableFollower({
+      path,
+      manifestName: this.files.manifest,
+      memtableBytes: this.writeBufferBytes,
+      indexBytesMax,
+      publish: (update) => {
+        this.lookup.update(update);
+        return owner?.updateTables(update) ?? Promise.resolve();
+      },
+      onGivenUp: onLookupsDisabled,
+    });
+    for (const { key } of rewritten) this.follower.beforeWrite(key);
+    await this.follower.catchUp();
     if (this.options.suspectKeys !== undefined) await markRepaired(this.database.location);
   }
 
   private async closeDatabase(): Promise<void> {
+    await this.lookup?.close();
     await this.snapshots.closeAll();
     this.batch = undefined;
     await this.database.close();

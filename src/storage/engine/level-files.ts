@@ -16,7 +16,8 @@ import { currentManifestName, readManifest } from './level-manifest.js';
 export const LOG_FILE_BYTES_MAX = 64 * 1024 * 1024;
 
 const TABLE_FILE_BYTES = 2 * 1024 * 1024;
-const OPEN_FILES_MAX = 512;
+/** LevelDB opens tables only for scans and compactions, which need few at a time. */
+export const OPEN_FILES_MAX = 128;
 const TABLE_FILES_TARGET = 8192;
 /** A compaction writes up to about this many files before it deletes its inputs. */
 const FILES_PER_COMPACTION = 16;
@@ -33,7 +34,7 @@ export interface TableLimits {
 export type TableOptions = Readonly<Record<'maxFileSize' | 'maxOpenFiles', number>>;
 
 /**
- * After each compaction, LevelDB lists its directory under the mutex that every read takes. Larger files make that
+ * After each compaction, LevelDB lists its directory under the mutex that its reads take. Larger files make that
  * both shorter and rarer, but cost more to open, so their size doubles each time the database quadruples.
  */
 export function tableOptionsFor(tableBytes: number, limits: TableLimits): TableOptions {
@@ -46,7 +47,8 @@ export function tableOptionsFor(tableBytes: number, limits: TableLimits): TableO
 
 export class LevelFiles {
   readonly freeBytes: () => Promise<number>;
-  private manifest = '';
+  /** The name of the current MANIFEST. */
+  manifest = '';
   private manifestBytesMax = Number.POSITIVE_INFINITY;
 
   constructor(

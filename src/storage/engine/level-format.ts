@@ -1,5 +1,5 @@
 /**
- * Parsers for LevelDB's log, MANIFEST and table file formats, to the extent needed to verify their checksums.
+ * Parsers for LevelDB's log, MANIFEST and table file formats, which verify their checksums.
  * The formats are defined in LevelDB's `log_format.md`, `table_format.md` and `version_edit.cc`, and all
  * numbers are little-endian. This file does no I/O.
  *
@@ -95,6 +95,26 @@ export class LevelLogScanner {
   }
 }
 
+/**
+ * Returns the records of a log that is still being written, from offset `start` on, and the offset after the last one.
+ * `bytes` must begin at the start of a block.
+ */
+export function readCompleteRecords(bytes: Buffer, start: number): { records: Buffer[]; end: number } {
+  const records: Buffer[] = [];
+  const fragments: Buffer[] = [];
+  for (let [at, end] = [start, start]; ; ) {
+    const restOfBlock = LOG_BLOCK_BYTES - (at % LOG_BLOCK_BYTES);
+    if (restOfBlock < HEADER_BYTES) at += restOfBlock;
+    const fragment = readFragment(bytes, at);
+    if (fragment === undefined) return { records, end };
+    fragments.push(fragment.content);
+    at += HEADER_BYTES + fragment.content.length;
+    if (fragment.type === FIRST || fragment.type === MIDDLE) continue;
+    records.push(Buffer.concat(fragments.splice(0)));
+    end = at;
+  }
+}
+
 function readFragment(
   bytes: Buffer,
   at: number,
@@ -136,7 +156,7 @@ export function readBatchHeader(record: Buffer): { readonly first: number; reado
 }
 
 export const FOOTER_BYTES = 48;
-const TRAILER_BYTES = 5;
+export const TRAILER_BYTES = 5;
 const SNAPPY = 1;
 /** The last byte of a filter block, which has one filter per 2^11 bytes of the table. Other blocks end in 0. */
 export const FILTER_SPAN_BITS = 11;
@@ -153,7 +173,7 @@ export interface BlockHandle {
  */
 export function checkTable(bytes: Buffer): void {
   for (const index of readFooter(bytes))
-    for (const { handle } of readIndex(verifyBlock(bytes, index))) verifyBlock(bytes, handle);
+    for (const { handle } of readIndex(readBlock(bytes, index))) verifyBlock(storedAt(bytes, handle), handle);
 }
 
 /** An entry of an index block. In a table's index, `key` is an upper bound of the internal keys in the block. */
@@ -165,9 +185,9 @@ export interface IndexEntry {
 /** Lists the data blocks of a table file. Throws `CorruptionError` if its footer or index is corrupt. */
 export function listDataBlocks(bytes: Buffer): (IndexEntry & { readonly isIntact: boolean })[] {
   const [, index] = readFooter(bytes);
-  return readIndex(verifyBlock(bytes, index)).map((entry) => ({
+  return readIndex(readBlock(bytes, index)).map((entry) => ({
     ...entry,
-    isIntact: hasValidChecksum(bytes, entry.handle),
+    isIntact: hasValidChecksum(storedAt(bytes, entry.handle), entry.handle.size),
   }));
 }
 
@@ -178,7 +198,7 @@ export function scanDataBlocks(bytes: Buffer): {
 } {
   const blocks: IndexEntry[] = [];
   for (const handle of scanBlocks(bytes)) {
-    const block = verifyBlock(bytes, handle)();
+    const block = readBlock(bytes, handle);
     if (block.at(-1) === FILTER_SPAN_BITS) return { blocks, isComplete: true };
     const last = readEntries(block).at(-1);
     if (last === undefined) break;
@@ -204,21 +224,19 @@ function* scanBlocks(bytes: Buffer): Iterable<BlockHandle> {
 export function readFilterBlock(bytes: Buffer): Buffer | undefined {
   try {
     const [metaIndex] = readFooter(bytes);
-    const entry = readIndex(verifyBlock(bytes, metaIndex)).find(
-      ({ key }) => key === 'filter.leveldb.BuiltinBloomFilter2',
-    );
-    return entry && verifyBlock(bytes, entry.handle)();
+    const handle = findFilterBlock(readBlock(bytes, metaIndex));
+    return handle && readBlock(bytes, handle);
   } catch (error) {
     return void catchCorruption(error);
   }
 }
 
-function hasValidChecksum(bytes: Buffer, { offset, size }: BlockHandle): boolean {
-  const end = offset + size;
-  return maskedCrc32c(bytes.subarray(offset, end + 1)) === bytes.readUInt32LE(end + 1);
+export function findFilterBlock(metaIndex: Buffer): BlockHandle | undefined {
+  return readIndex(metaIndex).find(({ key }) => key === 'filter.leveldb.BuiltinBloomFilter2')?.handle;
 }
 
-function readFooter(bytes: Buffer): readonly [metaIndex: BlockHandle, index: BlockHandle] {
+/** `bytes` is the end of a table file. */
+export function readFooter(bytes: Buffer): readonly [metaIndex: BlockHandle, index: BlockHandle] {
   const footer = bytes.subarray(Math.max(0, bytes.length - FOOTER_BYTES));
   if (footer.length < FOOTER_BYTES || !footer.subarray(40).equals(MAGIC))
     throw new CorruptionError('table file has no valid footer');
@@ -227,21 +245,48 @@ function readFooter(bytes: Buffer): readonly [metaIndex: BlockHandle, index: Blo
 }
 
 /**
- * Verifies a block's checksum, and returns a function that yields its contents. A compressed block is
- * decompressed only if that function is called.
+ * Verifies a block that was read with its trailer, and returns a copy of its contents. `allocate` supplies the memory,
+ * and may return more than requested.
  */
-function verifyBlock(bytes: Buffer, { offset, size }: BlockHandle): () => Buffer {
-  const end = offset + size;
-  if (end + TRAILER_BYTES > bytes.length)
-    throw new CorruptionError(`block at offset ${offset} extends beyond the end of the table file`);
-  if (!hasValidChecksum(bytes, { offset, size }))
-    throw new CorruptionError(`checksum mismatch in the block at offset ${offset}`);
-  const content = bytes.subarray(offset, end);
-  return () => (bytes[end] === SNAPPY ? decompressSnappy(content) : content);
+export function unpackBlock(
+  stored: Buffer,
+  handle: BlockHandle,
+  allocate: (bytes: number) => Buffer = Buffer.allocUnsafe,
+): Buffer {
+  verifyBlock(stored, handle);
+  const content = stored.subarray(0, handle.size);
+  if (stored[handle.size] === SNAPPY) return decompressSnappy(content, 0, Number.POSITIVE_INFINITY, allocate);
+  const copy = allocate(handle.size).subarray(0, handle.size);
+  copy.set(content);
+  return copy;
 }
 
-function readIndex(index: () => Buffer): IndexEntry[] {
-  return readEntries(index()).map(({ key, value }) => ({
+function readBlock(table: Buffer, handle: BlockHandle): Buffer {
+  return unpackBlock(storedAt(table, handle), handle);
+}
+
+function storedAt(table: Buffer, { offset, size }: BlockHandle): Buffer {
+  return table.subarray(offset, offset + size + TRAILER_BYTES);
+}
+
+function verifyBlock(stored: Buffer, { offset, size }: BlockHandle): void {
+  if (stored.length < size + TRAILER_BYTES)
+    throw new CorruptionError(`block at offset ${offset} extends beyond the end of the table file`);
+  if (!hasValidChecksum(stored, size))
+    throw new CorruptionError(`checksum mismatch in the block at offset ${offset}`);
+}
+
+function hasValidChecksum(stored: Buffer, size: number): boolean {
+  return maskedCrc32c(stored.subarray(0, size + 1)) === readUint32(stored, size + 1);
+}
+
+/** Unlike `Buffer.readUInt32LE`, this does not validate its arguments, which would take longer than the read. */
+export function readUint32(bytes: Buffer, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
+}
+
+function readIndex(index: Buffer): IndexEntry[] {
+  return readEntries(index).map(({ key, value }) => ({
     key,
     handle: readBlockHandle(new VarintReader(value)),
   }));

@@ -39,6 +39,18 @@ export interface Manifest {
   readonly tables: Map<number, TableInfo>;
 }
 
+/** What some records of a MANIFEST do to the tables, by file number. A table that they remove is undefined. */
+export type TableChanges = Map<number, TableInfo | undefined>;
+
+type Numbers = Pick<Manifest, 'logNumber' | 'previousLogNumber' | 'nextFileNumber' | 'lastSequence'>;
+
+/** What the records of a MANIFEST are applied to. */
+interface EditTarget extends Numbers {
+  readonly tables: { set(number: number, table: TableInfo): unknown; delete(number: number): unknown };
+}
+
+const NO_NUMBERS: Numbers = { logNumber: 0, previousLogNumber: 0, nextFileNumber: 0, lastSequence: 0 };
+
 /** The field tags of a MANIFEST record. */
 const TAG = {
   comparator: 1,
@@ -73,8 +85,7 @@ export async function readManifest(path: string): Promise<Manifest> {
   const handle = await open(file).catch((error) => Promise.reject(toReadError(file, error)));
   try {
     const { size: fileBytes } = await handle.stat();
-    const numbers = { logNumber: 0, previousLogNumber: 0, nextFileNumber: 0, lastSequence: 0 };
-    const manifest: Manifest = { file, fileBytes, ...numbers, tables: new Map() };
+    const manifest: Manifest = { file, fileBytes, ...NO_NUMBERS, tables: new Map() };
     const scanner = new LevelLogScanner();
     let records = 0;
     for (let at = 0; at < fileBytes; at += READ_BYTES) {
@@ -113,6 +124,22 @@ export async function rewriteManifest(manifest: Manifest): Promise<void> {
   await syncDirectory(path);
 }
 
+/** Returns the effect of some records. `logNumber` is 0 if they do not set it. */
+export function decodeEdits(records: readonly Buffer[]): { changes: TableChanges; logNumber: number } {
+  const changes: TableChanges = new Map();
+  const tables = {
+    set: changes.set.bind(changes),
+    delete: (number: number) => changes.set(number, undefined),
+  };
+  const target = { ...NO_NUMBERS, tables };
+  for (const record of records) applyRecord(target, record);
+  return { changes, logNumber: target.logNumber };
+}
+
+export function tableFileName(number: number): string {
+  return `${String(number).padStart(6, '0')}.ldb`;
+}
+
 /** Strips the sequence number and type from an internal key. */
 export function userKey(internalKey: string): string {
   return internalKey.slice(0, -SEQUENCE_BYTES);
@@ -132,10 +159,7 @@ function encodeManifest(manifest: Manifest): Buffer {
 
 function applyEdits(manifest: Manifest, records: readonly Buffer[]): void {
   try {
-    for (const record of records) {
-      const input = new VarintReader(record);
-      while (!input.atEnd) applyField(manifest, input);
-    }
+    for (const record of records) applyRecord(manifest, record);
   } catch (error) {
     throw error instanceof CorruptionError
       ? new CorruptionError(`${manifest.file}: ${error.message}`)
@@ -143,7 +167,11 @@ function applyEdits(manifest: Manifest, records: readonly Buffer[]): void {
   }
 }
 
-function applyField(manifest: Manifest, input: VarintReader): void {
+function applyRecord(target: EditTarget, record: Buffer): void {
+  for (const input = new VarintReader(record); !input.atEnd; ) applyField(target, input);
+}
+
+function applyField(manifest: EditTarget, input: VarintReader): void {
   const tag = input.varint();
   if (tag === TAG.newTable) {
     const level = input.varint();

@@ -4,18 +4,14 @@
  * databases, in a temporary directory next to the engine's.
  *
  * LevelDB memory-maps the first 1,000 table files that a process opens, and reads the others with system
- * calls (`MaxMmaps` in `env_posix.cc`). The pages read from a mapped table count as process memory while the
- * table is open, so only a few tables could be kept open. With a large data set, nearly every read would then
- * open one table and close another, which costs 110 µs of CPU per key instead of 22 µs. The workaround is to
- * exhaust the limit with single-key dummy tables.
+ * calls (`MaxMmaps` in `env_posix.cc`). A read error on a mapped table kills the process, and its pages count as
+ * process memory. The workaround is to exhaust the limit with single-key dummy tables.
  *
- * One background thread runs the compactions of all databases in the process. Random reads keep it busy,
- * because a table is compacted after a few hundred reads have had to look past it into a second table
- * (`allowed_seeks` in `version_set.cc`). Competing with that thread, the event loop spends more time waiting
- * for a core than running, so the thread runs at nice 10. The lowest priority would be worse: the thread
- * sometimes holds LevelDB's mutex, and if it is starved of CPU, the event loop blocks when it takes a
- * snapshot. If compaction falls behind, checkpoints and eventually client writes stall, which frees a core
- * for it.
+ * One background thread runs the compactions of all databases in the process. Competing with that thread, the
+ * event loop would spend much of its time waiting for a core, so the thread runs at nice 10.
+ * The lowest priority would be worse: the thread sometimes holds LevelDB's mutex, and if it is starved of CPU,
+ * the event loop blocks when it reads a recent row. If compaction falls behind, checkpoints and eventually
+ * client writes stall, which frees a core for it.
  */
 import { writeFileSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';

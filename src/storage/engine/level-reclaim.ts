@@ -61,7 +61,7 @@ interface Deletions {
   pass: KeySpan | undefined;
 }
 
-export type SizeEstimator = (range: EngineRange) => Promise<number>;
+type SizeEstimator = (range: EngineRange) => Promise<number>;
 
 export class DeletedRanges {
   private readonly prefixes = new Map<number, Deletions>();
@@ -208,10 +208,7 @@ function startPass(deletions: Deletions): void {
  * Uses binary search to find an end key such that the range from `first` holds between half of `SLICE_BYTES`
  * and all of it.
  */
-export async function findSliceEnd(
-  { first, last }: KeySpan,
-  approximateSize: SizeEstimator,
-): Promise<Buffer> {
+async function findSliceEnd({ first, last }: KeySpan, approximateSize: SizeEstimator): Promise<Buffer> {
   let end = last;
   if ((await approximateSize({ from: first, to: end })) <= SLICE_BYTES) return end;
   let [low, high] = [toNumber(first), toNumber(last)];

@@ -1,9 +1,10 @@
 /**
  * Verifies the block checksums of an open database's table files, in recurring passes. classic-level cannot make LevelDB
- * check them, so a read trusts a corrupt key, and a compaction gives it a valid checksum.
+ * check them, so a scan trusts a corrupt key, and a compaction gives it a valid checksum.
  */
 import { join } from 'node:path';
 import { checkTableFile } from './level-check.js';
+import { tableFileName } from './level-manifest.js';
 
 const REST_MS_MIN = 60_000;
 /** The rest between two passes is this many times the work of one. */
@@ -32,7 +33,7 @@ export class TableScrub {
   /** Starts a pass over the live tables. Any other file may still be being written. */
   start(isUrgent: boolean): void {
     const tables = this.database.getProperty('leveldb.sstables').matchAll(/^ (\d+):/gm);
-    this.remaining = Array.from(tables, ([, number]) => `${number!.padStart(6, '0')}.ldb`);
+    this.remaining = Array.from(tables, ([, number]) => tableFileName(Number(number)));
     this.busyMs = 0;
     this.isUrgent = isUrgent;
   }

@@ -43,6 +43,7 @@ export class EngineServer implements ThreadCalls {
       log: { debug: logAt('debug'), info: logAt('info'), warn: logAt('warn'), error: logAt('error') },
       database: {
         open: (options) => channel.call('openDatabase', options),
+        updateTables: (update) => channel.call('updateTables', update),
         close: () => channel.call('closeDatabase'),
       },
       listener: {

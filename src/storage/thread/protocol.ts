@@ -6,6 +6,7 @@ import type { Log } from '../../runtime/env.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import type { EngineRange, EngineStats, ReadOptions, ReclaimScope, WriteOptions } from '../engine/engine.js';
 import type { DatabaseOptions } from '../engine/level-engine.js';
+import type { TableUpdate } from '../lookup/table-lookup.js';
 import type { ErrorCopy } from './error-copies.js';
 
 /** The contents of a `PackedBatch`. */
@@ -44,6 +45,7 @@ export interface ThreadCalls {
 
 export interface HostCalls {
   openDatabase(options: DatabaseOptions): Promise<void>;
+  updateTables(update: TableUpdate): Promise<void>;
   closeDatabase(): Promise<void>;
   removeFile(path: string): Promise<void>;
   onUnreadableRow(call: { readonly key: string; readonly error: ErrorCopy }): void;

@@ -8,6 +8,8 @@
 import { ClassicLevel } from 'classic-level';
 import { verifyChecksum } from '../engine/checksum-engine.js';
 import { type Database, type DatabaseOptions, type DatabaseOwner, UNCACHED } from '../engine/level-engine.js';
+import { ASK_DATABASE, TableLookup, type TableUpdate } from '../lookup/table-lookup.js';
+import { nodeFiles } from '../node-files.js';
 
 /** Unlike `getSync`, the method that implements it does not look up the encodings on every call. */
 interface NativeDatabase extends Database {
@@ -16,25 +18,35 @@ interface NativeDatabase extends Database {
 
 export class SharedDatabase implements DatabaseOwner {
   private database: NativeDatabase | undefined;
+  private lookup: TableLookup | undefined;
 
   constructor(private readonly path: string) {}
 
   async open(options: DatabaseOptions): Promise<void> {
     const database = new ClassicLevel(this.path, options) as NativeDatabase;
     await database.open();
+    this.lookup = new TableLookup(nodeFiles(this.path));
     this.database = database;
   }
 
+  async updateTables(update: TableUpdate): Promise<void> {
+    this.lookup?.update(update);
+  }
+
   getManyNow(keys: readonly Buffer[]): readonly (Buffer | undefined)[] {
-    const { database } = this;
+    const { database, lookup } = this;
     if (database === undefined) return [];
-    const rows = keys.map((key) => database._getSync(key, UNCACHED));
-    return rows.map((stored, at) => stored && verifyChecksum(keys[at]!, stored));
+    return keys.map((key) => {
+      const found = lookup!.getNow(key);
+      const stored = found === ASK_DATABASE ? database._getSync(key, UNCACHED) : found;
+      return stored && verifyChecksum(key, stored);
+    });
   }
 
   async close(): Promise<void> {
     const { database } = this;
     this.database = undefined;
+    await this.lookup?.close();
     await database?.close();
   }
 }

@@ -24,8 +24,8 @@ import {
 } from '../engine/engine.js';
 import { PackedBatch, packedBytes, packRow, SLAB_BYTES_MAX } from '../engine/packed-batch.js';
 import { rangeAfter } from '../engine/rows.js';
-import { parseValueFileName } from '../values/block.js';
-import { ValueFileReader } from '../values/file-reader.js';
+import { FileReader } from '../file-reader.js';
+import { parseValueFileName, valueFilePath } from '../values/block.js';
 import { InlineReader } from '../values/inline-reader.js';
 import type { ValueLogDeps } from '../values/options.js';
 import { Channel } from './channel.js';
@@ -55,7 +55,7 @@ export async function openThreadedEngine(thread: Worker, deps: ThreadedEngineDep
 class ThreadedEngine implements Engine {
   private readonly channel: Channel<ThreadCalls>;
   private readonly database: SharedDatabase;
-  private readonly valueFiles: ValueFileReader;
+  private readonly valueFiles: FileReader;
   private readonly inline: InlineReader;
   /** Resolves when all earlier batches have been sent, so that writes keep their order. */
   private sent: Promise<unknown> = Promise.resolve();
@@ -70,7 +70,7 @@ class ThreadedEngine implements Engine {
     private readonly deps: ThreadedEngineDeps,
   ) {
     this.database = new SharedDatabase(deps.path);
-    this.valueFiles = new ValueFileReader(deps.files);
+    this.valueFiles = new FileReader(deps.files, valueFilePath);
     this.inline = new InlineReader(deps.layout, this.database, this.valueFiles);
     this.channel = new Channel(thread, this.hostCalls());
     thread.on('error', (cause) => this.onThreadFailed(`failed: ${cause.stack ?? cause}`));
@@ -204,6 +204,7 @@ class ThreadedEngine implements Engine {
     const { env, files, listener } = this.deps;
     return {
       openDatabase: (options) => this.database.open(options),
+      updateTables: (update) => this.database.updateTables(update),
       closeDatabase: () => this.database.close(),
       removeFile: async (path) => {
         const number = parseValueFileName(basename(path));

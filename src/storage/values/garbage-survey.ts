@@ -30,7 +30,7 @@ import type { ValueWriter } from './value-writer.js';
 const SAMPLES_PER_STEP = 256;
 /**
  * One sample is checked for each this many rows written, which limits the survey to 3% more lookups. Bulk rows do not
- * count, because so many lookups would make LevelDB compact each new table file at once.
+ * count, because a bulk load has no time to spare for lookups, and its new samples earn checks anyway.
  */
 const ROWS_PER_CHECK = 32;
 /** Large values are few, so each new sample also earns this many checks. */

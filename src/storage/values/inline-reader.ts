@@ -5,8 +5,8 @@
 
 import { type Engine, type InlineRead, NOT_READY, type ReadOptions } from '../engine/engine.js';
 import { getManyNow } from '../engine/rows.js';
+import type { FileReader } from '../file-reader.js';
 import { Block } from './block.js';
-import type { ValueFileReader } from './file-reader.js';
 import type { RowLayout } from './options.js';
 import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
 
@@ -14,7 +14,7 @@ export class InlineReader {
   constructor(
     private readonly layout: RowLayout,
     private readonly tree: Pick<Engine, 'getNow' | 'getManyNow'>,
-    private readonly files: ValueFileReader,
+    private readonly files: FileReader,
   ) {}
 
   getNow(key: Buffer, options?: ReadOptions): InlineRead {
@@ -27,13 +27,26 @@ export class InlineReader {
     const rows: (Buffer | ValuePointer | undefined)[] = [];
     for (const stored of getManyNow(this.tree, keys))
       rows.push(stored && this.valueOrPointer(keys[rows.length]!, stored, options));
-    const blocks = this.files.readBlocksNow(rows.filter(isPointer), options?.mayBeSlow);
+    const blocks = this.readBlocks(rows.filter(isPointer), options?.mayBeSlow);
     for (let at = 0, block = 0; at < rows.length; at++) {
       const row = rows[at];
       if (!isPointer(row)) yield row;
       else if (block < blocks.length) yield new Block(blocks[block++]!, row).borrowValue(keys[at]!, row);
       else return;
     }
+  }
+
+  /** Stops at the first block that is not ready. */
+  private readBlocks(pointers: readonly ValuePointer[], mayBeSlow = false): readonly Buffer[] {
+    const blocks: Buffer[] = [];
+    let used = 0;
+    for (const { file, offset, blockBytes } of pointers) {
+      const bytes = this.files.readNow(file, offset, blockBytes, used, mayBeSlow);
+      if (bytes === undefined) break;
+      blocks.push(bytes);
+      used += blockBytes;
+    }
+    return blocks;
   }
 
   private valueOrPointer(key: Buffer, stored: Buffer, options?: ReadOptions): Buffer | ValuePointer {

@@ -1,5 +1,6 @@
 /** The settings and dependencies of the value log (`storage/values/value-log-engine.ts`). */
 import type { Env } from '../../runtime/env.js';
+import type { InlinePolicy } from '../file-reader.js';
 import type { Files } from '../files.js';
 
 export interface ValueLogSettings {
@@ -70,6 +71,5 @@ export interface ValueLogDeps extends ValueLogOwner {
   readonly env: Pick<Env, 'defer' | 'log'>;
   readonly files: Files;
   readonly layout: RowLayout;
-  /** Runs a read that blocks the event loop, unless recent ones had to wait for the disk. */
-  readonly readInline?: <Result>(read: () => Result) => Result | undefined;
+  readonly readInline?: InlinePolicy;
 }

@@ -16,6 +16,7 @@ import {
   toReadError,
 } from '../corruption.js';
 import { isDiskFull } from '../disk-full.js';
+import { FileReader } from '../file-reader.js';
 import type { AppendFile, Files } from '../files.js';
 import {
   BLOCK_HEADER_BYTES,
@@ -27,7 +28,6 @@ import {
   VALUES_DIRECTORY,
   valueFilePath,
 } from './block.js';
-import { ValueFileReader } from './file-reader.js';
 import type { ValueFile } from './tree-rows.js';
 
 /** Lists the corrupt files, so that their evacuation resumes after a restart without waiting for the scrub. */
@@ -43,7 +43,7 @@ export class ValueFiles {
   /** The number of files that have been deleted. */
   removals = 0;
   private appender: AppendFile | undefined;
-  readonly reader: ValueFileReader;
+  readonly reader: FileReader;
   /** The files in which a read has failed. They receive no more blocks (`storage/values/evacuation.ts`). */
   readonly corrupt = new Set<ValueFile>();
   private suspectsWritten: Promise<void> = Promise.resolve();
@@ -52,7 +52,7 @@ export class ValueFiles {
     private readonly files: Files,
     private readonly log: Log,
   ) {
-    this.reader = new ValueFileReader(files);
+    this.reader = new FileReader(files, valueFilePath);
   }
 
   /** Adopts the files that the tree lists, in ascending order, and deletes all others. */

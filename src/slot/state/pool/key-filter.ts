@@ -9,10 +9,7 @@ import { hashName, mix } from './name-hash.js';
 
 const BLOCK_WORDS = 8;
 const BLOCK_BYTES = 4 * BLOCK_WORDS;
-/**
- * This gives 0.03% of false positives per stage. Each costs a lookup in LevelDB, and from about 0.3% on, these lookups
- * make it compact every new table file at once.
- */
+/** This gives 0.03% of false positives per stage. Each costs a lookup in the storage engine. */
 const BITS_PER_KEY = 20;
 /** A stage that has no room for a successor is filled further, to about 1% of false positives. */
 const BITS_PER_KEY_MIN = 10;

@@ -1,25 +1,26 @@
 /**
- * Reads from the files of the value log, through a cache of open file descriptors.
+ * Reads from a set of numbered files, such as those of the value log, through a cache of open file descriptors.
  *
  * Reads share libuv's thread pool with the binlog's writes, so only a few run at a time, and the rest wait
  * here in order. Waiting reads of neighboring ranges are merged, because a busy event loop completes few reads per second.
  */
-import { Slicer } from '../../util/bytes.js';
-import { Queue } from '../../util/queue.js';
-import { toReadError } from '../corruption.js';
-import type { Files, ReadFile } from '../files.js';
-import { valueFilePath } from './block.js';
-import type { ValuePointer } from './tree-rows.js';
+import { Slicer } from '../util/bytes.js';
+import { Queue } from '../util/queue.js';
+import { toReadError } from './corruption.js';
+import type { Files, ReadFile } from './files.js';
 
 const CONCURRENT_READS_MAX = 8;
 const MERGED_BYTES_MAX = 512 * 1024;
 const MERGED_GAP_BYTES_MAX = 32 * 1024;
-/** With the default file size, this covers 128 GiB. In a larger log, some reads have to open their file. */
+/** This covers 128 GiB of the value log, or 4 GiB of table files. Beyond that, some reads have to open their file. */
 const OPEN_FILES_MAX = 2048;
 /** The most that one synchronous read returns. */
 export const INLINE_BYTES_MAX = 32 * 1024;
 /** Holds the results of the latest synchronous reads. */
 const scratch = new Slicer(Buffer.allocUnsafeSlow(16 * INLINE_BYTES_MAX));
+
+/** Runs a read that blocks the event loop, unless recent ones had to wait for the disk. */
+export type InlinePolicy = <Result>(read: () => Result) => Result | undefined;
 
 interface OpenFile {
   readonly opening: Promise<ReadFile>;
@@ -35,7 +36,7 @@ interface Range {
   to: number;
 }
 
-export class ValueFileReader {
+export class FileReader {
   /** The open files, in the order in which they were opened. */
   private readonly open = new Map<number, OpenFile>();
   /** The files that are waiting for their last reads to finish. */
@@ -45,7 +46,10 @@ export class ValueFileReader {
   private last: { readonly range: Range; readonly bytes: Promise<Buffer> } | undefined;
   private inFlight = 0;
 
-  constructor(private readonly files: Files) {}
+  constructor(
+    private readonly files: Files,
+    private readonly pathOf: (number: number) => string,
+  ) {}
 
   /** Returns fewer than `length` bytes only at the end of the file. */
   async read(number: number, offset: number, length: number): Promise<Buffer> {
@@ -75,7 +79,7 @@ export class ValueFileReader {
     try {
       return await (file.handle ?? (await file.opening)).read(range.from, range.to - range.from);
     } catch (error) {
-      throw toReadError(valueFilePath(number), error);
+      throw toReadError(this.pathOf(number), error);
     } finally {
       const next = this.waiting.shift();
       if (next === undefined) this.inFlight--;
@@ -85,27 +89,19 @@ export class ValueFileReader {
   }
 
   /**
-   * Reads blocks synchronously into a buffer that the next call overwrites. Stops at a block that is too large or whose
-   * file is not open yet, unless `mayBeSlow` is set.
+   * Reads synchronously into a buffer that the next call overwrites, except for its first `keptBytes`. Returns undefined
+   * if the range is too large or the file is not open yet, unless `mayBeSlow` is set.
    */
-  readBlocksNow(pointers: readonly ValuePointer[], mayBeSlow = false): readonly Buffer[] {
-    const blocks: Buffer[] = [];
-    let used = 0;
-    for (const { file, offset, blockBytes } of pointers) {
-      let bytes = this.readNow(file, offset, blockBytes, used);
-      if (mayBeSlow) bytes ??= this.files.readNow?.(valueFilePath(file), offset, blockBytes);
-      if (bytes === undefined) break;
-      blocks.push(bytes);
-      used += blockBytes;
-    }
-    return blocks;
-  }
-
-  /** Like `readBlocksNow`, for any one range. The first `keptBytes` of the buffer are not overwritten. */
-  readNow(file: number, offset: number, length: number, keptBytes = 0): Buffer | undefined {
+  readNow(
+    file: number,
+    offset: number,
+    length: number,
+    keptBytes = 0,
+    mayBeSlow = false,
+  ): Buffer | undefined {
     const { handle } = this.open.get(file) ?? this.openFile(file);
     if (handle === undefined || length > Math.min(INLINE_BYTES_MAX, scratch.bytes.length - keptBytes))
-      return undefined;
+      return mayBeSlow ? this.files.readNow?.(this.pathOf(file), offset, length) : undefined;
     const bytes = scratch.slice(keptBytes, length);
     const filled = handle.readNow(offset, length, bytes);
     return filled === length ? bytes : bytes.subarray(0, filled);
@@ -124,7 +120,7 @@ export class ValueFileReader {
 
   private openFile(number: number): OpenFile {
     if (this.open.size >= OPEN_FILES_MAX) this.startClosing(this.open.keys().next().value!);
-    const opening = this.files.openForReading(valueFilePath(number));
+    const opening = this.files.openForReading(this.pathOf(number));
     const file: OpenFile = { opening, handle: undefined, reads: 0, onIdle: undefined };
     // The waiting reads receive the error. Later reads try to open the file again.
     opening.then(

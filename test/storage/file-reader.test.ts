@@ -4,9 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { FileReader } from '../../src/storage/file-reader.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { valueFilePath } from '../../src/storage/values/block.js';
-import { ValueFileReader } from '../../src/storage/values/file-reader.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 
 test('neighboring reads are merged, and a bad sector fails only the read that covers it', async (context) => {
@@ -24,7 +24,7 @@ test('neighboring reads are merged, and a bad sector fails only the read that co
       ? Promise.reject(new Error('EIO'))
       : read(offset, length);
   };
-  const reader = new ValueFileReader({ ...files, openForReading: async () => file });
+  const reader = new FileReader({ ...files, openForReading: async () => file }, valueFilePath);
   const offsets = Array.from({ length: 200 }, (_, at) => 5000 * at);
   const check = async (offset: number): Promise<void> =>
     assert.deepEqual(await reader.read(1, offset, 4000), content.subarray(offset, offset + 4000));
