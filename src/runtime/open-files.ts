@@ -8,7 +8,11 @@ const RESERVED_MAX = 1024;
  * a file must exit. Descriptors are allocated lowest first, so this needs no count of the open ones.
  */
 export function clientDescriptorMax(): number {
-  const limits = process.platform === 'linux' ? readFileSync('/proc/self/limits', 'latin1') : '';
-  const limit = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
+  const limit = descriptorLimit();
   return limit - Math.min(RESERVED_MAX, limit / 4);
+}
+
+export function descriptorLimit(): number {
+  const limits = process.platform === 'linux' ? readFileSync('/proc/self/limits', 'latin1') : '';
+  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
 }

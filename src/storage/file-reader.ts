@@ -4,6 +4,7 @@
  * Reads share libuv's thread pool with the binlog's writes, so only a few run at a time, and the rest wait
  * here in order. Waiting reads of neighboring ranges are merged, because a busy event loop completes few reads per second.
  */
+import { descriptorLimit } from '../runtime/open-files.js';
 import { Slicer } from '../util/bytes.js';
 import { Queue } from '../util/queue.js';
 import { toReadError } from './corruption.js';
@@ -12,8 +13,11 @@ import type { Files, ReadFile } from './files.js';
 const CONCURRENT_READS_MAX = 8;
 const MERGED_BYTES_MAX = 512 * 1024;
 const MERGED_GAP_BYTES_MAX = 32 * 1024;
-/** This covers 128 GiB of the value log, or 4 GiB of table files. Beyond that, some reads have to open their file. */
-const OPEN_FILES_MAX = 2048;
+/**
+ * A node has four readers: for the value log and for the table files, in each of two threads. Together they use at most
+ * a quarter of the process's file descriptors.
+ */
+const OPEN_FILES_MAX = Math.min(8192, Math.floor(descriptorLimit() / 16));
 /** The most that one synchronous read returns. */
 export const INLINE_BYTES_MAX = 32 * 1024;
 /** Holds the results of the latest synchronous reads. */
@@ -99,7 +103,9 @@ export class FileReader {
     keptBytes = 0,
     mayBeSlow = false,
   ): Buffer | undefined {
-    const { handle } = this.open.get(file) ?? this.openFile(file);
+    // Replacing an open file would take longer than the slow read itself.
+    const mayOpen = !mayBeSlow || this.open.size < OPEN_FILES_MAX;
+    const handle = (this.open.get(file) ?? (mayOpen ? this.openFile(file) : undefined))?.handle;
     if (handle === undefined || length > Math.min(INLINE_BYTES_MAX, scratch.bytes.length - keptBytes))
       return mayBeSlow ? this.files.readNow?.(this.pathOf(file), offset, length) : undefined;
     const bytes = scratch.slice(keptBytes, length);

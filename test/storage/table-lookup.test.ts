@@ -1,16 +1,18 @@
 /** Tests the point reads that go directly to LevelDB's table files, against a model and against LevelDB itself. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { CorruptionError } from '../../src/storage/corruption.js';
 import type { Engine, EngineWrite } from '../../src/storage/engine/engine.js';
+import { encodeLevelDatabase } from '../../src/storage/engine/level-encoder.js';
 import { type LevelEngineOptions, openLevelEngine } from '../../src/storage/engine/level-engine.js';
-import { currentManifestName, readManifest, tableFileName } from '../../src/storage/engine/level-manifest.js';
+import { readManifest, tableFileName } from '../../src/storage/engine/level-manifest.js';
 import { SortedKeys } from '../../src/storage/lookup/sorted-keys.js';
 import { ASK_DATABASE, TableLookup } from '../../src/storage/lookup/table-lookup.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
+import { run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { eventually } from '../../testkit/wait.js';
 import { databaseOf, putRow, rowKey, SYNCED } from './level-helpers.js';
@@ -72,6 +74,17 @@ async function compactAll(engine: Engine): Promise<void> {
   if (await engine.reclaimSpace!('all')) while (await engine.reclaimSpace!('scheduled'));
 }
 
+function hasDeletedFilesOpen(path: string): boolean {
+  return readdirSync('/proc/self/fd').some((descriptor) => {
+    try {
+      const target = readlinkSync(`/proc/self/fd/${descriptor}`);
+      return target.startsWith(path) && target.endsWith('(deleted)');
+    } catch {
+      return false;
+    }
+  });
+}
+
 test('sorted keys are searched like a sorted array', () => {
   const random = seededRandom(1, 2);
   for (let round = 0; round < 300; round++) {
@@ -87,7 +100,7 @@ test('sorted keys are searched like a sorted array', () => {
 const VARIANTS: Record<string, LevelEngineOptions> = {
   inline: {},
   'through the thread pool': { readInline: NEVER_INLINE },
-  'with no memory for indexes': { indexBytesMax: 0 },
+  'with little memory for indexes': { indexBytesMax: 16 * KIB },
   'while the database is often reopened': { logFileBytesMax: 4 * KIB, readInline: NEVER_INLINE },
 };
 
@@ -143,10 +156,10 @@ test('a read of several keys sees all of a concurrent batch or none of it', asyn
 
 test('random reads cause no compactions, and deleted tables are closed without a further write', async (context) => {
   const { engine, path } = await open(context, { writeBufferBytes: 256 * KIB });
-  await fill(engine, 4000);
-  await compactAll(engine);
+  // Each batch fills the memtable, which the next one flushes.
+  const first = rowNumbers(4000).map((row) => putRow(row, Buffer.alloc(100)));
   const overwritten = rowNumbers(100).map((at) => putRow(40 * at, Buffer.alloc(3 * KIB)));
-  for (const batch of [overwritten, [putRow(0, Buffer.alloc(1))]]) await engine.write(batch, SYNCED);
+  for (const batch of [first, overwritten, [putRow(0, Buffer.alloc(1))]]) await engine.write(batch, SYNCED);
   const database = databaseOf(engine);
   const getSync = context.mock.method(database, 'getSync');
   await eventually('the flushed rows to be read from their table', () => {
@@ -163,25 +176,15 @@ test('random reads cause no compactions, and deleted tables are closed without a
   assert.deepEqual((await readManifest(path)).tables, before);
 
   // The same reads through LevelDB show that the tables would have been compacted.
-  const isOpenAndDeleted = (descriptor: string): boolean => {
-    try {
-      const target = readlinkSync(`/proc/self/fd/${descriptor}`);
-      return target.startsWith(path) && target.endsWith('(deleted)');
-    } catch {
-      return false;
-    }
-  };
-  const isCompacted = (): boolean => {
+  await eventually('LevelDB to compact', async () => {
     for (const key of keys) database.getSync(key);
-    const names = readdirSync(path);
-    return [...before.keys()].some((number) => !names.includes(tableFileName(number)));
-  };
-  await eventually('LevelDB to compact', isCompacted);
+    return (await readManifest(path)).tables.size < before.size;
+  });
+  // LevelDB deletes the old tables at its next flush if a read was still using them.
+  await database.compactRange(Buffer.from('z'), Buffer.from('z'));
+  assert.ok([...before.keys()].every((number) => !readdirSync(path).includes(tableFileName(number))));
   assert.ok(!(await engine.getMany(keys)).includes(undefined));
-  await eventually(
-    'the deleted tables to be closed',
-    () => !readdirSync('/proc/self/fd').some(isOpenAndDeleted),
-  );
+  await eventually('the deleted tables to be closed', () => !hasDeletedFilesOpen(path));
 });
 
 test('a flipped bit fails the reads of its block, and never hides a key', async (context) => {
@@ -197,22 +200,48 @@ test('a flipped bit fails the reads of its block, and never hides a key', async 
   const failed = results.flatMap((result, row) => (result.status === 'rejected' ? [row] : []));
   assert.ok(failed.length > 0 && failed.length < 20, `${failed.length} reads failed`);
   assert.ok(results.every((result) => result.status === 'rejected' || result.value !== undefined));
+  const concurrent = await Promise.allSettled(rowNumbers(2000).map((row) => engine.get(rowKey(row))));
+  assert.deepEqual(
+    concurrent.flatMap(({ status }, row) => (status === 'rejected' ? [row] : [])),
+    failed,
+  );
   await assert.rejects(
     engine.get(rowKey(failed[0]!)),
     (error) => error instanceof CorruptionError && error.message.includes(tableFileName(number)),
   );
 });
 
-test('reads stay correct if the MANIFEST becomes unreadable', async (context) => {
+test('if a thread cannot be updated, LevelDB serves all reads, and no table stays open', async (context) => {
   const errors: unknown[] = [];
   const opened = await open(context, { onLookupsDisabled: (error) => errors.push(error) });
   const { engine, path } = opened;
   await fill(engine, 2000);
-  rmSync(join(path, await currentManifestName(path)));
+  await engine.getMany(rowNumbers(2000).map(rowKey));
+  context.mock.method(opened.other, 'update', () => assert.fail('lost'));
   for (const row of rowNumbers(10)) await engine.write([putRow(row, Buffer.alloc(40 * KIB, row))], SYNCED);
+  await compactAll(engine);
   for (const row of rowNumbers(10)) {
     assert.deepEqual(await engine.get(rowKey(row)), Buffer.alloc(40 * KIB, row));
     assert.equal(opened.other.getNow(rowKey(row)), ASK_DATABASE);
   }
   assert.equal(errors.length, 1);
+  await eventually('the deleted tables to be closed', () => !hasDeletedFilesOpen(path));
+});
+
+test('more tables can be read than the process may have open', async (context) => {
+  const path = temporaryDirectory(context);
+  const keys = rowNumbers(400).map(rowKey);
+  for (const [name, content] of encodeLevelDatabase(keys)) writeFileSync(join(path, name), content);
+  const script = `
+    const { openLevelEngine } = await import(process.argv[1]);
+    const engine = await openLevelEngine(process.argv[2]);
+    let found = 0;
+    for (const key of process.argv.slice(3).map((text) => Buffer.from(text)))
+      found += Number(engine.getNow(key) !== undefined && (await engine.get(key)) !== undefined);
+    console.log(found);
+    await engine.close();`;
+  const module = new URL('../../src/storage/engine/level-engine.js', import.meta.url).href;
+  const node = [process.execPath, '--input-type=module', '--eval', script, module, path, ...keys.map(String)];
+  const { stdout, stderr } = await run('sh', ['-c', 'ulimit -n 200 && exec "$@"', 'sh', ...node]);
+  assert.equal(stdout.trim(), '400', stderr);
 });

@@ -383,9 +383,12 @@ class LevelEngine implements Engine {
     if (!this.isClosing) this.followTimer!.refresh();
   }
 
-  private readMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+  /** Takes at least one iteration of the event loop, so that a loop of reads cannot starve other work. */
+  private async readMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined | Error)[]> {
     const readDatabase = (some: readonly Buffer[]) => this.whenOpen(() => this.snapshots.getMany(some));
-    return this.lookup.getMany(keys, readDatabase, this.options.readInline ?? ((read) => read()));
+    const rows = await this.lookup.getMany(keys, readDatabase, this.options.readInline ?? ((read) => read()));
+    await yieldToEventLoop();
+    return rows;
   }
 
   private async whenOpen<Result>(read: () => Promise<Result>): Promise<Result> {
@@ -514,6 +517,7 @@ class LevelEngine implements Engine {
   }
 
   private async closeDatabase(): Promise<void> {
+    this.follower?.close();
     await this.lookup?.close();
     await this.snapshots.closeAll();
     this.batch = undefined;

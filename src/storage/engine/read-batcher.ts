@@ -37,10 +37,10 @@ export class ReadBatcher {
   private readonly drainCallbacks: (() => void)[] = [];
 
   /**
-   * `read` must return the values in the order of the keys. If it rejects, every request in the batch is
-   * rejected.
+   * `read` must return the values in the order of the keys. An error in place of a value rejects only the request
+   * for that key. If `read` rejects, so does every request in the batch.
    */
-  constructor(private readonly read: (keys: readonly Buffer[]) => Promise<Rows>) {}
+  constructor(private readonly read: (keys: readonly Buffer[]) => Promise<readonly (Rows[0] | Error)[]>) {}
 
   get(keys: readonly Buffer[]): Promise<Rows> {
     return new Promise((resolve, reject) => {
@@ -90,8 +90,11 @@ export class ReadBatcher {
         keys: keys.length,
       });
       let at = 0;
-      for (const { keys: requestKeys, resolve } of requests) {
-        resolve(rows.slice(at, at + requestKeys.length));
+      for (const { keys: requestKeys, resolve, reject } of requests) {
+        const own = rows.slice(at, at + requestKeys.length);
+        const error = own.find((row) => row instanceof Error);
+        if (error === undefined) resolve(own as Rows);
+        else reject(error);
         at += requestKeys.length;
       }
     } catch (error) {

@@ -39,9 +39,11 @@ export class TableFollower {
   private olderLog: number | undefined;
   /** All logs with a lower number have been flushed. */
   private firstUnflushedLog = 0;
+  /** Stays open, so that a brief shortage of file descriptors has no effect. */
+  private manifest: number | undefined;
   private manifestOffset = 0;
   private published: Promise<unknown> = Promise.resolve();
-  private hasGivenUp = false;
+  private isClosed = false;
 
   constructor(private readonly options: FollowerOptions) {
     this.recentKeys = RecentKeys.forMemtable(options.memtableBytes);
@@ -60,13 +62,19 @@ export class TableFollower {
    */
   async catchUp(): Promise<void> {
     try {
-      if (!this.hasGivenUp) await this.follow();
+      if (!this.isClosed) await this.follow();
     } catch (error) {
-      this.hasGivenUp = true;
+      this.close();
       this.recentKeys.saturate();
+      this.publish(undefined);
       this.options.onGivenUp?.(error);
     }
     this.written.length = 0;
+  }
+
+  close(): void {
+    if (!this.isClosed && this.manifest !== undefined) closeSync(this.manifest);
+    this.isClosed = true;
   }
 
   private async follow(): Promise<void> {
@@ -110,6 +118,10 @@ export class TableFollower {
     if (records.length === 0) return;
     const { changes, logNumber } = decodeEdits(records);
     this.firstUnflushedLog = Math.max(this.firstUnflushedLog, logNumber);
+    this.publish(changes);
+  }
+
+  private publish(changes: TableUpdate['changes']): void {
     const { publish, indexBytesMax } = this.options;
     this.published = publish({ recentKeys: this.recentKeys.memory, changes, indexBytesMax });
     // A failure is noticed by the next call that needs the result.
@@ -117,18 +129,14 @@ export class TableFollower {
   }
 
   private readNewRecords(): readonly Buffer[] {
-    const descriptor = openSync(join(this.options.path, this.options.manifestName), 'r');
-    try {
-      const { size } = fstatSync(descriptor);
-      if (size === this.manifestOffset) return [];
-      const start = this.manifestOffset - (this.manifestOffset % LOG_BLOCK_BYTES);
-      const bytes = Buffer.allocUnsafe(size - start);
-      const length = readSync(descriptor, bytes, 0, bytes.length, start);
-      const { records, end } = readCompleteRecords(bytes.subarray(0, length), this.manifestOffset - start);
-      this.manifestOffset = start + end;
-      return records;
-    } finally {
-      closeSync(descriptor);
-    }
+    this.manifest ??= openSync(join(this.options.path, this.options.manifestName), 'r');
+    const { size } = fstatSync(this.manifest);
+    if (size === this.manifestOffset) return [];
+    const start = this.manifestOffset - (this.manifestOffset % LOG_BLOCK_BYTES);
+    const bytes = Buffer.allocUnsafe(size - start);
+    const length = readSync(this.manifest, bytes, 0, bytes.length, start);
+    const { records, end } = readCompleteRecords(bytes.subarray(0, length), this.manifestOffset - start);
+    this.manifestOffset = start + end;
+    return records;
   }
 }

@@ -8,7 +8,7 @@
  * LevelDB itself serves the keys that match. It also takes over if a file cannot be read, which usually means that a
  * compaction has just deleted it, and reports the error otherwise.
  */
-import { CorruptionError } from '../corruption.js';
+import { CorruptionError, catchCorruption } from '../corruption.js';
 import { filterHashOf } from '../engine/level-filter.js';
 import { type TableChanges, tableFileName } from '../engine/level-manifest.js';
 import { FileReader, type InlinePolicy } from '../file-reader.js';
@@ -22,7 +22,8 @@ type Value = Buffer | undefined;
 export interface TableUpdate {
   /** The memory of the `RecentKeys`. It stays the same until the database is closed. */
   readonly recentKeys: SharedArrayBuffer;
-  readonly changes: TableChanges;
+  /** Undefined if the tables will not be read again. */
+  readonly changes: TableChanges | undefined;
   readonly indexBytesMax: number;
 }
 
@@ -44,6 +45,7 @@ export class TableLookup {
 
   update({ recentKeys, changes, indexBytesMax }: TableUpdate): void {
     this.recentKeys ??= new RecentKeys(recentKeys);
+    if (changes === undefined) return void this.close();
     this.tables.memoryBytesMax = indexBytesMax;
     this.tables.apply(changes);
     for (const [number, info] of changes) if (info === undefined) void this.files.release(number);
@@ -64,25 +66,28 @@ export class TableLookup {
 
   /**
    * Reads the keys as of the time of the call. `readDatabase` must do so too. It is called at once for the recent keys,
-   * which include all that a write in flight changes.
+   * which include all that a write in flight changes. The result for a key in a corrupt block is the error.
    */
   async getMany(
     keys: readonly Buffer[],
     readDatabase: (keys: readonly Buffer[]) => Promise<readonly Value[]>,
     readInline: InlinePolicy,
-  ): Promise<readonly Value[]> {
+  ): Promise<readonly (Value | Error)[]> {
     const hashes = keys.map(filterHashOf);
     const isRecent = hashes.map((hash) => this.isRecent(hash));
     const recentKeys = keys.filter((_, at) => isRecent[at]);
     const [recent, ...found] = await Promise.all([
       recentKeys.length === 0 ? [] : readDatabase(recentKeys),
       ...keys.map((key, at) =>
-        isRecent[at] ? undefined : this.finish(searchRuns(this.tables.runs, key, hashes[at]!), readInline),
+        isRecent[at]
+          ? undefined
+          : this.finish(searchRuns(this.tables.runs, key, hashes[at]!), readInline).catch(catchCorruption),
       ),
     ]);
-    if (found.includes(ASK_DATABASE)) return readDatabase(keys);
+    if (found.includes(ASK_DATABASE))
+      return (await readDatabase(keys)).map((row, at) => (found[at] instanceof Error ? found[at] : row));
     let taken = 0;
-    return found.map((value, at) => (isRecent[at] ? recent[taken++] : (value as Value)));
+    return found.map((value, at) => (isRecent[at] ? recent[taken++] : (value as Value | Error)));
   }
 
   close(): Promise<void> {
@@ -91,7 +96,7 @@ export class TableLookup {
   }
 
   private isRecent(hash: number): boolean {
-    return this.recentKeys === undefined || this.recentKeys.mayContain(hash);
+    return this.isClosed || this.recentKeys === undefined || this.recentKeys.mayContain(hash);
   }
 
   private async finish(search: Search<Value>, readInline: InlinePolicy): Promise<Lookup> {

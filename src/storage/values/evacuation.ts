@@ -9,7 +9,7 @@
 import { catchCorruption } from '../corruption.js';
 import type { Engine, EngineWrite, ReclaimScope } from '../engine/engine.js';
 import { keyAfter } from '../engine/rows.js';
-import { getManyTolerantly, readStepTolerantly } from './background-reads.js';
+import { CORRUPT_VALUE, getManyTolerantly, readStepTolerantly } from './background-reads.js';
 import { valueFilePath } from './block.js';
 import type { ValueLogDeps } from './options.js';
 import {
@@ -39,6 +39,7 @@ interface Pass {
 
 /** A readable value, and the pointer through which it was found. */
 interface Survivor {
+  readonly file: ValueFile;
   readonly key: Buffer;
   readonly stored: Buffer;
   readonly value: Buffer;
@@ -79,7 +80,7 @@ export class Evacuation {
       bytes += pointer!.valueBytes;
       const value = await this.readInPass(pass, key, pointer!);
       if (value instanceof Error) this.blockers.set(file, key);
-      else if (value !== undefined) survivors.push({ key, stored, value });
+      else if (value !== undefined) survivors.push({ key, stored, value, file });
     }
     if (survivors.length > 0 && !(await this.writer.exclusive(() => this.rewrite(survivors)))) return false;
     pass.from = keyAfter(last);
@@ -128,6 +129,9 @@ export class Evacuation {
       this.tree,
       survivors.map(({ key }) => key),
     );
+    // A row that has become unreadable may still point to its file.
+    for (const [at, { key, file }] of survivors.entries())
+      if (current[at] === CORRUPT_VALUE) this.blockers.set(file, key);
     const unchanged = survivors.filter(({ stored }, at) => current[at]?.equals(stored));
     return this.writer.tryWrite(
       unchanged.map(({ key, value }): EngineWrite => ({ kind: 'put', key, value })),
