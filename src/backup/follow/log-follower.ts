@@ -16,7 +16,7 @@ import { copiesOf } from './restore-points.js';
 import { isFollowed, openGap, stopFollowing } from './table-events.js';
 
 export const LOG_DISCARDED =
-  'the nodes discarded part of its log before it was backed up (see binlog-bytes-max)';
+  'the nodes discarded part of its log before it was backed up (see binlog-bytes-max), or were salvaged';
 const LOG_REWRITTEN =
   'a salvage, an unsafe recovery or a write to a corrupt key has made its data differ from its log';
 
