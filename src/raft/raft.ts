@@ -53,6 +53,8 @@ export class Raft implements RaftCore {
   private readonly hardStateTracker: HardStateTracker;
   private sequence = 0;
   private readonly softState: SoftState;
+  /** The commit index at the time when the configuration took effect. */
+  private commitIndexAtLastChange = 0;
 
   constructor(options: RaftOptions) {
     this.state = new RaftState(options);
@@ -98,6 +100,11 @@ export class Raft implements RaftCore {
 
   get commitIndex(): Index {
     return this.state.log.commitIndex;
+  }
+
+  /** The highest index whose commit another member may know of. In a group of one, it falls behind `commitIndex`. */
+  get sharedCommitIndex(): Index {
+    return hasOneMember(this.state.configuration) ? this.commitIndexAtLastChange : this.commitIndex;
   }
 
   /** The size of the log entries that are held in memory. */
@@ -242,6 +249,7 @@ export class Raft implements RaftCore {
       state.configurationIndex = pendingConfigurations.shift()!;
       const entry = state.log.entry(state.configurationIndex)!;
       state.configuration = applyConfigurationEntry(state.configuration, entry.data);
+      this.commitIndexAtLastChange = state.log.commitIndex;
       changed = true;
     }
     state.log.appliedTo(index);

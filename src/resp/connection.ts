@@ -59,6 +59,8 @@ const READ_AHEAD_BYTES = 131_072;
 const OVERDRAFT_FACTOR = 3;
 /** How often a read that finds too little memory is repeated. */
 const REPEATS_MAX = 2;
+/** After a synchronous reply, this many requests are served in stages. For a client that only writes, that would be a delay. */
+const STAGED_REQUESTS = 8;
 
 export class Connection implements EvictableClient {
   readonly id: number;
@@ -96,8 +98,8 @@ export class Connection implements EvictableClient {
   private isProcessScheduled = false;
   private isSendScheduled = false;
   private isProcessing = false;
-  /** True if the latest requests had small, synchronous replies. Delaying a write would delay its log entry. */
-  private wasServedAtOnce = false;
+  /** The value of `requests` after the latest small, synchronous replies. */
+  private servedAtOnce = -STAGED_REQUESTS;
   /** True if the last round of processing stopped before it had consumed all input. */
   private stalled = false;
   private paused = false;
@@ -286,7 +288,11 @@ export class Connection implements EvictableClient {
   // --- Internals -------------------------------------------------------------------------------------------
   private processReceived(): void {
     const { batcher } = this.scheduler;
-    if (!batcher.isBatching || this.outgoing.length > 0 || !this.wasServedAtOnce)
+    if (
+      !batcher.isBatching ||
+      this.outgoing.length > 0 ||
+      this.requests - this.servedAtOnce >= STAGED_REQUESTS
+    )
       return this.processRequests();
     this.isProcessScheduled = true;
     batcher.afterReads(this.batchEntry);
@@ -474,8 +480,8 @@ export class Connection implements EvictableClient {
 
   /** Sends synchronous replies in a batch with those of other clients, unless they are large. */
   private flushBatched(): void {
-    this.wasServedAtOnce = this.outgoing.isSmall && this.state === 'open';
-    if (!this.wasServedAtOnce) return this.flush();
+    if (!this.outgoing.isSmall || this.state !== 'open') return this.flush();
+    this.servedAtOnce = this.requests;
     if (this.isSendScheduled) return;
     this.isSendScheduled = true;
     this.scheduler.batcher.send(this.batchEntry);

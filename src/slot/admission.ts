@@ -328,7 +328,14 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
       : slot.isLeaderUpToDate;
     if (!isFree) return false;
     if (trackingNodeId !== undefined) this.trackKeys(trackingNodeId, body);
-    return slot.mayRead() && slot.applier.index >= slot.raft.commitIndex;
+    return slot.mayRead() && this.hasAppliedVisibleWrites();
+  }
+
+  /** No client can know of a write that is committed but not applied, unless another replica or an earlier leader had it. */
+  private hasAppliedVisibleWrites(): boolean {
+    const { applier, raft, isLeaderUpToDate } = this.slot;
+    if (applier.index >= raft.commitIndex) return true;
+    return isLeaderUpToDate && !applier.isMidEntry && applier.index >= raft.sharedCommitIndex;
   }
 
   /**

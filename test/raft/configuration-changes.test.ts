@@ -321,3 +321,20 @@ test('forcing a single voter again does not commit more entries if the log alrea
     for (const { index } of ready.committed) again.applied(index);
   assert.deepEqual(again.status.configuration.voters, [3], 'the lost members are no longer voters');
 });
+
+test('a commit counts as shared unless it happened after the last other member was removed', () => {
+  const network = new Network(2);
+  network.elect(1);
+  network.advance(100);
+  const leader = network.raft(1);
+  network.propose(1, 'shared');
+  network.settle();
+  assert.equal(leader.sharedCommitIndex, leader.commitIndex);
+  leader.proposeConfiguration({ ...noChange, remove: [2] }, network.nowMs);
+  network.propose(1, 'committed together with the removal');
+  network.settle();
+  const { commitIndex } = leader;
+  network.propose(1, 'private');
+  network.settle();
+  assert.deepEqual([leader.sharedCommitIndex, leader.commitIndex], [commitIndex, commitIndex + 1]);
+});

@@ -97,3 +97,21 @@ test('a read that causes a page fault is not served immediately and leaves no pe
   assert.equal(harness.tryReadNow(), undefined);
   assert.ok(!harness.requests.wantsReadIndex);
 });
+
+test('a read overtakes committed entries only if no client can have seen them', () => {
+  const isServed = (raft: object, slot: object = {}): boolean => {
+    const harness = new ReadHarness();
+    Object.assign(harness.raft, { commitIndex: 9, sharedCommitIndex: 5 }, raft);
+    Object.assign(
+      harness,
+      { isLeader: true, mayRead: () => true, applier: { index: 5, isMidEntry: false } },
+      slot,
+    );
+    return harness.admission.tryReadNow('s', GET, 0) !== undefined;
+  };
+  assert.ok(isServed({}));
+  assert.ok(isServed({ commitIndex: 5 }));
+  assert.ok(!isServed({ sharedCommitIndex: 6 }));
+  assert.ok(!isServed({}, { isLeaderUpToDate: false }));
+  assert.ok(!isServed({}, { applier: { index: 5, isMidEntry: true } }));
+});
