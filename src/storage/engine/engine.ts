@@ -117,13 +117,20 @@ export interface WriteOptions {
    * `DiskFull` instead.
    */
   readonly whenFull?: 'reject';
+  /** Asks the storage thread to sort the rows, because they are written and scanned faster in key order. */
+  readonly isUnsorted?: boolean;
+  /** Tells the tree whether it holds values that belong in the value log. By default, the previous answer stands. */
+  readonly hasLargeValues?: boolean;
 }
 
 /**
  * The operations of one atomic write, as an array or a lazy iterable. With a lazy iterable, a large batch
  * need not be in memory all at once, and its short-lived objects are cheap to garbage collect.
  */
-export type EngineBatch = Iterable<EngineWrite>;
+export interface EngineBatch extends Iterable<EngineWrite> {
+  /** Returns the same operations as a series of batches. A `PackedBatch` among them can be passed on as it is. */
+  parts?(): Iterable<EngineBatch>;
+}
 
 export type EngineWrite =
   | { readonly kind: 'put'; readonly key: Buffer; readonly value: Buffer }

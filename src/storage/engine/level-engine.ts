@@ -40,6 +40,7 @@ import {
   type InlineRead,
   NOT_READY,
   type ReclaimScope,
+  type WriteOptions,
 } from './engine.js';
 import {
   isFailedCompaction,
@@ -64,7 +65,6 @@ export interface DatabaseOptions extends TableOptions {
   readonly cacheSize: number;
   readonly writeBufferSize: number;
   readonly blockSize: number;
-  readonly compression: boolean;
   readonly multithreading: boolean;
 }
 
@@ -181,8 +181,6 @@ function databaseOptions(options: LevelEngineOptions, tables: TableOptions): Dat
     cacheSize: options.cacheBytes ?? CACHE_BYTES,
     writeBufferSize: memtableBytes(options),
     blockSize: BLOCK_BYTES,
-    // Hashes and pointers shrink by only 30%, and decompressing them would take half of a lookup.
-    compression: false,
     multithreading: options.owner !== undefined,
     ...tables,
   };
@@ -212,6 +210,7 @@ class LevelEngine implements Engine {
   /** An estimate of the memtable's size. */
   private unflushedBytes = 0;
   private hasWrittenSinceReview = false;
+  private hasLargeValues = false;
   /** Set while the `onLargeTables` callback runs. Writes wait for it. */
   private writePause: Promise<void> | undefined;
   /** Resolves when all writes and compactions requested so far have finished. */
@@ -260,8 +259,9 @@ class LevelEngine implements Engine {
     return this.reads.get(keys);
   }
 
-  write(batch: EngineBatch, options: { readonly sync: boolean }): Promise<void> {
+  write(batch: EngineBatch, options: WriteOptions): Promise<void> {
     return this.runExclusive(async () => {
+      this.hasLargeValues = options.hasLargeValues ?? this.hasLargeValues;
       if (this.writePause !== undefined) await this.writePause;
       // Check first, so that a failed check does not reject a batch that has been written.
       if (this.uncheckedBytes >= Math.min(FILE_CHECK_INTERVAL_BYTES, this.writeBufferBytes))
@@ -368,6 +368,7 @@ class LevelEngine implements Engine {
    * reads return overwritten rows. Must be called within `runExclusive`.
    */
   private async mutate(operation: () => Promise<void>): Promise<void> {
+    this.follower.beforeWrite();
     await this.snapshots.drained;
     try {
       await operation();
@@ -410,7 +411,7 @@ class LevelEngine implements Engine {
         native._del(write.key);
         this.deleted.add(write.key);
       }
-      this.follower.beforeWrite(write.key);
+      this.follower.addKey(write.key);
       bytes += write.key.length;
       if (++operations < SLICE_OPERATIONS && bytes < SLICE_BYTES) continue;
       this.countWritten(bytes);
@@ -433,7 +434,7 @@ class LevelEngine implements Engine {
     await this.mutate(() => this.database.compactRange(first, last));
     // `compactRange` does not report errors, but LevelDB rejects every write after one. This no-op write
     // surfaces the error.
-    this.follower.beforeWrite(UNUSED_KEY);
+    this.follower.addKey(UNUSED_KEY);
     await this.mutate(() => this.database.del(UNUSED_KEY, { sync: true }));
   }
 
@@ -451,9 +452,11 @@ class LevelEngine implements Engine {
   private async checkFiles(): Promise<void> {
     this.uncheckedBytes = 0;
     await this.checkTableBytes();
-    const tableOptions = tableOptionsFor(this.levelStats.tableBytes, this.options);
+    const tableOptions = tableOptionsFor(this.levelStats.tableBytes, this.options, this.hasLargeValues);
     const mustReopen =
-      tableOptions.maxFileSize > this.tableOptions.maxFileSize || (await this.files.isOverLimit());
+      tableOptions.maxFileSize > this.tableOptions.maxFileSize ||
+      tableOptions.compression !== this.tableOptions.compression ||
+      (await this.files.isOverLimit());
     if (!mustReopen || !(await this.hasSpaceToFlush())) return;
     this.tableOptions = tableOptions;
     // Reads continue during this flush. Without it, they would be blocked while the reopen replays the
@@ -511,7 +514,8 @@ class LevelEngine implements Engine {
       },
       onGivenUp: onLookupsDisabled,
     });
-    for (const { key } of rewritten) this.follower.beforeWrite(key);
+    for (const { key } of rewritten) this.follower.addKey(key);
+    this.follower.beforeWrite();
     await this.follower.catchUp();
     if (this.options.suspectKeys !== undefined) await markRepaired(this.database.location);
   }

@@ -31,18 +31,34 @@ export interface TableLimits {
   readonly freeBytesMin?: number;
 }
 
-export type TableOptions = Readonly<Record<'maxFileSize' | 'maxOpenFiles', number>>;
+export interface TableOptions {
+  readonly maxFileSize: number;
+  /** LevelDB raises this to at least 74. */
+  readonly maxOpenFiles: number;
+  readonly compression: boolean;
+}
 
 /**
  * After each compaction, LevelDB lists its directory under the mutex that its reads take. Larger files make that
  * both shorter and rarer, but cost more to open, so their size doubles each time the database quadruples.
+ *
+ * Tables are compressed only while they hold large values. Hashes and pointers shrink by only 30%, and decompressing
+ * them would take half of a lookup.
  */
-export function tableOptionsFor(tableBytes: number, limits: TableLimits): TableOptions {
+export function tableOptionsFor(
+  tableBytes: number,
+  limits: TableLimits,
+  hasLargeValues = false,
+): TableOptions {
   const { openFilesMax = OPEN_FILES_MAX, tableFilesTarget = TABLE_FILES_TARGET, freeBytesMin } = limits;
   const scaleMax = (freeBytesMin || Number.POSITIVE_INFINITY) / FILES_PER_COMPACTION / TABLE_FILE_BYTES;
   let scale = 1;
   while (2 * scale <= scaleMax && tableBytes > scale ** 2 * tableFilesTarget * TABLE_FILE_BYTES) scale *= 2;
-  return { maxFileSize: scale * TABLE_FILE_BYTES, maxOpenFiles: Math.ceil(openFilesMax / scale) };
+  return {
+    maxFileSize: scale * TABLE_FILE_BYTES,
+    maxOpenFiles: Math.ceil(openFilesMax / scale),
+    compression: hasLargeValues,
+  };
 }
 
 export class LevelFiles {

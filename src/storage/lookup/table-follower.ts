@@ -49,11 +49,14 @@ export class TableFollower {
     this.recentKeys = RecentKeys.forMemtable(options.memtableBytes);
   }
 
-  /** Must be called for each key of a write, before LevelDB gets it. */
-  beforeWrite(key: Buffer): void {
-    const hash = filterHashOf(key);
-    this.recentKeys.add(hash);
-    this.written.push(hash);
+  /** Must be called for each key of the next write. */
+  addKey(key: Buffer): void {
+    this.written.push(filterHashOf(key));
+  }
+
+  /** Must be called before LevelDB gets the write. One loop for all keys lets their cache misses overlap. */
+  beforeWrite(): void {
+    for (const hash of this.written) this.recentKeys.add(hash);
   }
 
   /**
@@ -87,7 +90,7 @@ export class TableFollower {
     this.olderLog = previousLog;
     this.recentKeys.rotate();
     // LevelDB starts a new log before a write, so the write has gone there.
-    for (const hash of this.written) this.recentKeys.add(hash);
+    this.beforeWrite();
     await this.forgetFlushedKeys();
   }
 

@@ -119,7 +119,8 @@ export class ValueWriter {
 
   private async writeTree(rows: SeparatedBatch, options: Omit<WriteOptions, 'sync'>): Promise<void> {
     try {
-      await this.tree.write(rows.finishTree(), { ...options, sync: true });
+      const hasLargeValues = this.progress.migrateFrom !== undefined;
+      await this.tree.write(rows.finishTree(), { ...options, sync: true, hasLargeValues });
       this.isInDoubt = false;
       rows.release();
     } catch (error) {

@@ -30,13 +30,13 @@ async function openTree(root: string): Promise<Engine> {
   return openChecksumEngine(await openLevelEngine(join(root, 'engine')));
 }
 
-async function openWithLog(root: string): Promise<Engine> {
+async function openWithLog(root: string, mayCreate = (): boolean => true): Promise<Engine> {
   return openValueLogEngine(await openTree(root), {
     env: immediateEnv,
     files: nodeFiles(root),
     settings: { ...VALUE_LOG_SETTINGS, fileBytes: MIB / 2, sampleBytes: 16 * 1024 },
     layout: TEST_LAYOUT,
-    mayCreate: () => true,
+    mayCreate,
   });
 }
 
@@ -78,6 +78,36 @@ test('the migration moves large values out of the tree, and resumes after a rest
   assert.deepEqual(await readModel(engine), withBatch(model, deletions));
   await engine.close();
   assert.ok(logBytes(root) < 250_000, `the log has ${logBytes(root)} bytes`);
+});
+
+test('tables are compressed only until the large values have left them', async (context) => {
+  const root = temporaryDirectory(context);
+  let isUpgraded = false;
+  const engine = await openWithLog(root, () => isUpgraded);
+  /** Writes 24 MiB that compress well, and returns by how many MiB the tables have grown. */
+  const write = async (suffix: string): Promise<number> => {
+    const before = tableBytes(root);
+    const value = Buffer.alloc(8192, 'text');
+    for (const batch of rowNumbers(24))
+      await engine.write(
+        rowNumbers(128).map((row) => ({
+          kind: 'put',
+          key: Buffer.from(`key${batch}.${row}${suffix}`),
+          value,
+        })),
+        SYNCED,
+      );
+    await reclaim(engine, 'all');
+    return (tableBytes(root) - before) / MIB;
+  };
+  await write('a');
+  assert.ok((await write('b')) < 3);
+  isUpgraded = true;
+  await reclaim(engine, 'worthwhile');
+  // Rows with this suffix stay in the tree.
+  assert.ok((await write('!')) > 15);
+  assert.deepEqual(await engine.get(Buffer.from('key7.7b')), Buffer.alloc(8192, 'text'));
+  await engine.close();
 });
 
 test('a mostly deleted range is compacted once the deletions stop, and a few deletions are not', async (context) => {
