@@ -228,9 +228,9 @@ export function recordLoads(state: SlotState): { readonly keys: Buffer[]; readon
   };
   state.loadPageNow = (page, ...rest) =>
     loadPageNow.call(state, page, ...rest) && loaded.pages.push(page) > 0;
-  state.loadUncached = (keys, ...rest) => {
-    loaded.keys.push(...keys);
-    return loadUncached.call(state, keys, ...rest);
+  state.loadUncached = (names, ...rest) => {
+    loaded.keys.push(...names.map((name) => Buffer.from(name, 'latin1')));
+    return loadUncached.call(state, names, ...rest);
   };
   state.loadNow = (names, ...rest) => {
     const count = loadNow.call(state, names, ...rest);

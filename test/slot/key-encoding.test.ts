@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { HASH_SLOTS, hash14, hashRangeOfSlot, slotOfHash } from '../../src/slot/model/hash-slot.js';
 import {
+  borrowRecordKey,
   expiryKey,
   expiryRange,
   hash32,
@@ -19,6 +20,7 @@ import {
   parseNodeKey,
   parseRecordKey,
   recordKey,
+  recordKeyOfName,
   recordRangeEnd,
   recordRangeStart,
   stateRange,
@@ -277,5 +279,21 @@ test('decoding arbitrary bytes throws no error other than FormatError', () => {
       }
     }),
     { numRuns: 500 },
+  );
+});
+
+test('a record has the same engine key whether it is derived from its key or from its name', () => {
+  const byte = fc.oneof(
+    { weight: 60, arbitrary: fc.nat(255) },
+    { weight: 1, arbitrary: fc.constantFrom(0, 0x7b, 0x7d) },
+  );
+  const keys = fc.array(byte, { maxLength: 120, size: 'max' }).map((bytes) => Buffer.from(bytes));
+  fc.assert(
+    fc.property(fc.integer({ min: 1, max: 2 ** 32 - 1 }), keys, fc.boolean(), (stateId, key, isByRange) => {
+      const expected = recordKey(stateId, keyHashesOf(key, isByRange), key);
+      for (const encode of [recordKeyOfName, borrowRecordKey])
+        assert.deepEqual(encode(stateId, key.toString('latin1'), isByRange), expected);
+    }),
+    { numRuns: 2000 },
   );
 });

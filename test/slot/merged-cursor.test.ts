@@ -137,8 +137,10 @@ class Scenario {
     const { kind, buffer, random } = this;
     const { packed, records, stateId } = buffer.active;
     const key = kind.key(stateId, row);
-    const isFirst = kind === RECORDS && packed.find(key) === undefined && !records.get(row as CachedRecord);
-    if (isFirst && random.below(2) === 0) packed.add(key, kind.isDeleted(row) ? undefined : kind.value(row));
+    const { name } = row as CachedRecord;
+    const isFirst = kind === RECORDS && packed.find(name) === undefined && !records.get(row as CachedRecord);
+    if (isFirst && random.below(2) === 0)
+      packed.add(name, key, kind.isDeleted(row) ? undefined : kind.value(row));
     else buffer.active.tableOf(kind).put(row);
   }
 

@@ -72,17 +72,26 @@ export class RootSwitch implements EngineBatch {
   ) {}
 
   *[Symbol.iterator](): Iterator<EngineWrite> {
+    for (const part of this.parts()) yield* part;
+  }
+
+  *parts(): Iterable<EngineBatch> {
+    for (const { frozen } of this.replicas) if (frozen.packed.size > 0) yield frozen.packed.asBatch();
+    yield this.otherWrites();
+  }
+
+  private *otherWrites(): Iterable<EngineWrite> {
     for (const replica of this.replicas) yield* this.writesFor(replica);
     yield* this.extraWrites;
   }
 
   private *writesFor({ replicaId, frozen, meta }: FrozenReplica): Iterable<EngineWrite> {
-    const { stateId, pages } = frozen;
+    const { stateId, pages, packed } = frozen;
     const pagesLeft = exceedsBatch(frozen, this.bytesMax)
       ? [...pages].filter((page) => !isUnreachable(page))
       : pages;
     for (const table of frozen.tables)
-      yield* encodeRows(stateId, table.kind, table === pages ? pagesLeft : table);
+      if (table !== packed) yield* encodeRows(stateId, table.kind, table === pages ? pagesLeft : table);
     yield { kind: 'put', key: metaKey(stateId), value: encodeMeta(meta) };
     yield { kind: 'put', key: nodeKey('state', replicaId), value: u32(stateId) };
     for (const id of frozen.abandonedStateIds) {

@@ -7,7 +7,7 @@
  */
 export const HASH_SLOTS = 16384;
 
-const OPEN_BRACE = 0x7b;
+export const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
 /** Lookup table for CRC16 (XMODEM). */
@@ -16,6 +16,10 @@ const CRC16 = Uint16Array.from({ length: 256 }, (_, byte) => {
   for (let bit = 0; bit < 8; bit++) crc = crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1;
   return crc;
 });
+
+export function updateCrc16(crc: number, byte: number): number {
+  return ((crc << 8) & 0xffff) ^ CRC16[(crc >> 8) ^ byte]!;
+}
 
 /**
  * Returns the CRC16 of the key or of its hash tag, modulo 16,384 (Redis Cluster specification, "Hash tags").
@@ -35,7 +39,7 @@ export function hash14(key: Buffer): number {
     }
   }
   let crc = 0;
-  for (let i = from; i < to; i++) crc = ((crc << 8) & 0xffff) ^ CRC16[(crc >> 8) ^ key[i]!]!;
+  for (let i = from; i < to; i++) crc = updateCrc16(crc, key[i]!);
   return crc & (HASH_SLOTS - 1);
 }
 

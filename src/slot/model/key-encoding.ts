@@ -23,12 +23,14 @@
  * another and the sort order is preserved.
  */
 import { fromLatin1, joinUint64, toLatin1 } from '../../util/bytes.js';
-import { hash14 } from './hash-slot.js';
+import { HASH_SLOTS, hash14, OPEN_BRACE, updateCrc16 } from './hash-slot.js';
 import { ALL_NAMES, isByName, type Position } from './position.js';
 
 const EXPIRY_AREA = 0x8000;
 const INTERNAL_AREA = 0xa000;
 const META_AREA = 0xffff;
+const FNV_BASIS = 0x811c9dc5 | 0;
+const FNV_PRIME = 0x01000193;
 
 /** The two hashes that determine a key's position in hash order. */
 export interface KeyHashes {
@@ -74,9 +76,13 @@ export function hashPosition(hashes: KeyHashes): number {
 
 /** Computes FNV-1a with a final avalanche step. The hash is part of the disk format and must never change. */
 export function hash32(key: Buffer, from = 0): number {
-  let hash = 0x811c9dc5;
-  for (let i = from; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
+  let hash = FNV_BASIS;
+  for (let i = from; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, FNV_PRIME);
+  return avalanche(hash);
+}
+
+function avalanche(fnv: number): number {
+  let hash = Math.imul(fnv ^ (fnv >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) >>> 0;
 }
@@ -109,23 +115,56 @@ export function decodeSortableScore(bytes: Buffer): number {
 const SCORE_SCRATCH = Buffer.alloc(8);
 
 export function recordKey(stateId: number, hashes: KeyHashes, key: Buffer): Buffer {
-  return writeRecordKey(Buffer.allocUnsafe(12 + key.length + countZeros(key)), stateId, hashes, key);
-}
-
-/** Like `recordKey`, but usually without an allocation. The result is valid until the next call. */
-export function borrowRecordKey(stateId: number, hashes: KeyHashes, key: Buffer): Buffer {
-  const length = 12 + key.length + countZeros(key);
-  return writeRecordKey(RECORD_KEY_SCRATCH[length] ?? Buffer.allocUnsafe(length), stateId, hashes, key);
-}
-
-const RECORD_KEY_SCRATCH = Array.from({ length: 97 }, (_, length) => Buffer.alloc(length));
-
-function writeRecordKey(out: Buffer, stateId: number, hashes: KeyHashes, key: Buffer): Buffer {
+  const out = Buffer.allocUnsafe(12 + key.length + countZeros(key));
   out.writeUInt32BE(stateId, 0);
   out.writeUInt16BE(hashes.hash14, 4);
   out.writeUInt32BE(hashes.hash32, 6);
   escapeInto(out, 10, key);
   return out;
+}
+
+/** Like `recordKey`. A name without a hash tag or a zero byte is hashed and copied in one pass instead of five. */
+export function recordKeyOfName(
+  stateId: number,
+  name: string,
+  isByRange: boolean,
+  out: Buffer = Buffer.allocUnsafe(12 + name.length),
+): Buffer {
+  let crc = 0;
+  let fnv = FNV_BASIS;
+  for (let at = 0; at < name.length; at++) {
+    const byte = name.charCodeAt(at);
+    if (byte === 0 || byte === OPEN_BRACE) {
+      const key = borrowKey(name);
+      return recordKey(stateId, keyHashesOf(key, isByRange), key);
+    }
+    crc = updateCrc16(crc, byte);
+    fnv = Math.imul(fnv ^ byte, FNV_PRIME);
+    out[10 + at] = byte;
+  }
+  writeWord(out, 0, stateId);
+  writeWord(out, 6, isByRange ? 0 : avalanche(fnv));
+  out[4] = isByRange ? 0 : (crc & (HASH_SLOTS - 1)) >> 8;
+  out[5] = isByRange ? 0 : crc;
+  out[10 + name.length] = 0;
+  out[11 + name.length] = 1;
+  return out;
+}
+
+/** Like `recordKeyOfName`, but usually without an allocation. The result is valid until the next call. */
+export function borrowRecordKey(stateId: number, name: string, isByRange: boolean): Buffer {
+  const out = name.length < RECORD_KEY_SCRATCH.length ? RECORD_KEY_SCRATCH[name.length] : undefined;
+  return recordKeyOfName(stateId, name, isByRange, out);
+}
+
+const RECORD_KEY_SCRATCH = Array.from({ length: 85 }, (_, length) => Buffer.allocUnsafeSlow(12 + length));
+
+/** Like `writeUInt32BE`, which takes longer to validate its arguments. */
+function writeWord(out: Buffer, at: number, word: number): void {
+  out[at] = word >>> 24;
+  out[at + 1] = word >>> 16;
+  out[at + 2] = word >>> 8;
+  out[at + 3] = word;
 }
 
 /** Returns the `hashPosition` of the record whose engine key starts at `at`. */

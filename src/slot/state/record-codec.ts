@@ -12,7 +12,14 @@
  */
 
 import type { Configuration } from '../../raft/message.js';
-import { allocateShortLived, ByteReader, ByteWriter, FormatError, writeLatin1 } from '../../util/bytes.js';
+import {
+  allocateShortLived,
+  ByteReader,
+  ByteWriter,
+  FormatError,
+  Slicer,
+  writeLatin1,
+} from '../../util/bytes.js';
 import { KINDS_BY_CODE } from '../../util/data-types.js';
 import { decodeList } from '../model/list-codec.js';
 import type { KeyRecord } from '../model/txn.js';
@@ -46,6 +53,21 @@ export interface StateMeta {
   readonly configuration: Configuration;
 }
 
+/** One buffer for each length of a short record. They share their memory. */
+const scratch = new Slicer(Buffer.allocUnsafeSlow(256));
+const SCRATCH_VIEWS = Array.from(scratch.bytes, (_, length) => scratch.slice(0, length));
+
+function borrowBytes(length: number): Buffer {
+  return length < SCRATCH_VIEWS.length ? SCRATCH_VIEWS[length]! : allocateShortLived(length);
+}
+
+/** Like `encodeRecord`, but for a short string without an allocation. The result is valid until the next call. */
+export function borrowEncodedRecord(record: KeyRecord): Buffer {
+  return record.kind === 'string' && Buffer.isBuffer(record.value)
+    ? encodeText(record.value, record.expireAtMs, borrowBytes)
+    : encodeRecord(record);
+}
+
 export function encodeRecord(record: CompactRecord): Buffer {
   if (typeof record === 'string') return encodeText(record, undefined);
   if (record.kind === 'text') return encodeText(record.text, record.expireAtMs);
@@ -67,9 +89,13 @@ export function encodeRecord(record: CompactRecord): Buffer {
   return out.finish();
 }
 
-function encodeText(text: string | Buffer, expireAtMs: number | undefined): Buffer {
+function encodeText(
+  text: string | Buffer,
+  expireAtMs: number | undefined,
+  allocate = allocateShortLived,
+): Buffer {
   const headerBytes = expireAtMs === undefined ? 3 : 11;
-  const out = allocateShortLived(headerBytes + text.length);
+  const out = allocate(headerBytes + text.length);
   out[0] = VERSION;
   out[1] = STRING;
   out[2] = expireAtMs === undefined ? 0 : 1;

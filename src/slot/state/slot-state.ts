@@ -21,7 +21,7 @@ import type { Engine, ReadOptions } from '../../storage/engine/engine.js';
 import { getManyNow } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
-import { borrowKey, borrowRecordKey, recordKey, toKeyName } from '../model/key-encoding.js';
+import { borrowRecordKey, recordKeyOfName, toKeyName } from '../model/key-encoding.js';
 import type { Interval } from '../model/position.js';
 import type { KeyRecord } from '../model/txn.js';
 import { BODY_LIMITS, type BodyLimits, lastPageOf } from '../model/value-body.js';
@@ -49,7 +49,12 @@ import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
 import type { InlinePageLoader } from './pool/restarts.js';
-import { decodeCompactRecord, encodeRecord, isStringHead, withoutStringValue } from './record-codec.js';
+import {
+  borrowEncodedRecord,
+  decodeCompactRecord,
+  isStringHead,
+  withoutStringValue,
+} from './record-codec.js';
 import { ScanIndex } from './scan/scan-index.js';
 import type { TxnWrites } from './txn-writes.js';
 import type { AccessHistory } from './usage/access-history.js';
@@ -216,10 +221,11 @@ export class SlotState {
 
   /** Caches the packed record of a key, if there is one. */
   private unpack(name: string): CachedRecord | undefined {
-    const key = this.engineKeyOf(borrowKey(name));
-    for (const layer of this.buffer.layers().toReversed()) {
+    const layers = this.buffer.layers();
+    for (let at = layers.length - 1; at >= 0; at--) {
+      const layer = layers[at]!;
       const { packed } = layer;
-      const address = packed.find(key);
+      const address = packed.find(name);
       if (address === undefined) continue;
       const value = packed.copyValue(address);
       const cached = this.order.createRecord(name, value && decodeCompactRecord(value));
@@ -232,9 +238,8 @@ export class SlotState {
     return undefined;
   }
 
-  /** The result is valid until the next call. */
-  private engineKeyOf(key: Buffer): Buffer {
-    return borrowRecordKey(this.stateId, this.order.hashesOf(key), key);
+  private engineKeysOf(names: readonly string[]): readonly Buffer[] {
+    return names.map((name) => recordKeyOfName(this.stateId, name, this.order.isByRange));
   }
 
   /** Commits a change to a key; an undefined `record` deletes it. It must be known whether the key exists (see `find`). */
@@ -291,7 +296,8 @@ export class SlotState {
     const { cachedRecords, buffer, order } = this;
     if (!cachedRecords.admits(name, previous)) {
       const uncached = order.createRecord(name, record, previous);
-      buffer.active.packed.add(this.engineKeyOf(borrowKey(name)), record && encodeRecord(record));
+      const key = borrowRecordKey(this.stateId, name, order.isByRange);
+      buffer.active.packed.add(name, key, record && borrowEncodedRecord(record));
       cachedRecords.onBypassed(uncached, previous);
       return uncached;
     }
@@ -349,18 +355,16 @@ export class SlotState {
 
   /** Loads the records of those keys that are not cached. */
   load(keys: readonly Buffer[]): Promise<void> {
-    const uncached = keys.filter((key) => this.cachedRecords.get(toKeyName(key))?.lacksValue !== false);
-    return this.loadUncached(uncached, uncached.map(toKeyName));
+    return this.loadUncached(
+      keys.map(toKeyName).filter((name) => this.cachedRecords.get(name)?.lacksValue !== false),
+    );
   }
 
   /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
-  async loadUncached(keys: readonly Buffer[], names: readonly string[], isBlind = false): Promise<void> {
+  async loadUncached(names: readonly string[], isBlind = false): Promise<void> {
     const headOnly = this.mayOmitValue(isBlind);
     const isCurrent = this.buffer.guard();
-    const values = await this.engine.getMany(
-      keys.map((key) => recordKey(this.stateId, this.order.hashesOf(key), key)),
-      { headOnly },
-    );
+    const values = await this.engine.getMany(this.engineKeysOf(names), { headOnly });
     // If a checkpoint completed or the state was replaced during the read, the result may be older than a
     // record that has since been written and evicted.
     if (!isCurrent()) return;
@@ -372,12 +376,8 @@ export class SlotState {
   /** Loads records that `find` has just missed, synchronously and in order. Returns how many the engine had ready. */
   loadNow(names: readonly string[], isBlind = false): number {
     const headOnly = this.mayOmitValue(isBlind);
-    const keys = names.map((name) => {
-      const key = borrowKey(name);
-      return recordKey(this.stateId, this.order.hashesOf(key), key);
-    });
     let count = 0;
-    for (const value of getManyNow(this.engine, keys, { headOnly })) {
+    for (const value of getManyNow(this.engine, this.engineKeysOf(names), { headOnly })) {
       const name = names[count++]!;
       this.cacheLoaded(name, this.cachedRecords.get(name), value, isBlind, headOnly);
     }

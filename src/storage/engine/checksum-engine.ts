@@ -162,7 +162,7 @@ const EMPTY_BUFFER = Buffer.alloc(0);
  * is cheaper than a second native CRC call.
  */
 function hashKey(key: Buffer): number {
-  let hash = 0x811c9dc5;
+  let hash = 0x811c9dc5 | 0;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
   return hash >>> 0;
 }
@@ -201,7 +201,8 @@ class ChecksumBatch implements EngineBatch {
 function appendChecksum(key: Buffer, value: Buffer): Buffer {
   const bytes = allocateShortLived(value.length + CHECKSUM_BYTES);
   bytes.set(value);
-  bytes.writeUInt32BE(checksumOf(key, value), value.length);
+  const checksum = checksumOf(key, value);
+  for (let at = 0; at < CHECKSUM_BYTES; at++) bytes[value.length + at] = checksum >>> (24 - 8 * at);
   return bytes;
 }
 

@@ -270,10 +270,13 @@ function storedAt(table: Buffer, { offset, size }: BlockHandle): Buffer {
 }
 
 function verifyBlock(stored: Buffer, { offset, size }: BlockHandle): void {
-  if (stored.length < size + TRAILER_BYTES)
-    throw new CorruptionError(`block at offset ${offset} extends beyond the end of the table file`);
-  if (!hasValidChecksum(stored, size))
-    throw new CorruptionError(`checksum mismatch in the block at offset ${offset}`);
+  const isWhole = stored.length >= size + TRAILER_BYTES;
+  if (isWhole && hasValidChecksum(stored, size)) return;
+  throw new CorruptionError(
+    isWhole
+      ? `checksum mismatch in the block at offset ${offset}`
+      : `block at offset ${offset} extends beyond the end of the table file`,
+  );
 }
 
 function hasValidChecksum(stored: Buffer, size: number): boolean {

@@ -10,6 +10,11 @@ import type { EngineBatch, EngineWrite } from './engine.js';
 export const SLAB_BYTES_MAX = 256 * 1024;
 /** The buffers of a list grow through these sizes, so that a small batch takes little memory. */
 const SLAB_SIZES = [1024, 4096, 16 * 1024, 64 * 1024, SLAB_BYTES_MAX];
+/**
+ * A row's *address* is the number of its buffer times this, plus its offset. A row that is larger than this has a buffer
+ * of its own.
+ */
+export const ADDRESS_SCALE = SLAB_BYTES_MAX;
 const FREE_SLABS_MAX = 64;
 export const ROW_HEADER_BYTES = 8;
 const DELETED = -1;
@@ -97,20 +102,51 @@ export function valueAt(slab: Slicer, at: number): Buffer {
   return slab.slice(at + ROW_HEADER_BYTES + keyBytesAt(slab.bytes, at), readLength(slab.bytes, at + 4));
 }
 
+export function rowBytesAt(slab: Buffer, at: number): number {
+  return ROW_HEADER_BYTES + readLength(slab, at) + Math.max(0, readLength(slab, at + 4));
+}
+
+export function writeAt(slab: Slicer, at: number): EngineWrite {
+  const keyBytes = readLength(slab.bytes, at);
+  const valueBytes = readLength(slab.bytes, at + 4);
+  const key = slab.slice(at + ROW_HEADER_BYTES, keyBytes);
+  if (valueBytes === DELETED) return { kind: 'delete', key };
+  return { kind: 'put', key, value: slab.slice(at + ROW_HEADER_BYTES + keyBytes, valueBytes) };
+}
+
 export class PackedBatch implements EngineBatch {
-  constructor(private readonly slabs: readonly Uint8Array[]) {}
+  constructor(readonly slabs: readonly Uint8Array[]) {}
 
   *[Symbol.iterator](): Iterator<EngineWrite> {
     for (const { buffer, byteOffset, length } of this.slabs) {
       const slab = new Slicer(Buffer.from(buffer, byteOffset, length));
       for (let at = 0; at < length; ) {
-        const key = keyAt(slab, at);
-        const value = isDeletedAt(slab.bytes, at) ? undefined : valueAt(slab, at);
-        at += packedBytes(key, value);
-        yield value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value };
+        const write = writeAt(slab, at);
+        at += packedBytes(write.key, write.kind === 'put' ? write.value : undefined);
+        yield write;
       }
     }
   }
+}
+
+/** Yields the packed rows of a batch. Each step reuses `slab`, unless it is a single larger row. */
+export function* packInSteps(batch: EngineBatch, slab: Buffer): Iterable<Uint8Array> {
+  let used = 0;
+  for (const write of batch) {
+    const value = write.kind === 'put' ? write.value : undefined;
+    const rowBytes = packedBytes(write.key, value);
+    if (used > 0 && used + rowBytes > slab.length) {
+      yield slab.subarray(0, used);
+      used = 0;
+    }
+    if (rowBytes <= slab.length) used = packRow(write.key, value, slab, used);
+    else {
+      const own = Buffer.allocUnsafeSlow(rowBytes);
+      yield own.subarray(0, packRow(write.key, value, own, 0));
+    }
+  }
+  // Sending a part of a buffer to another thread would copy all of it.
+  if (used > 0) yield new Uint8Array(slab.subarray(0, used));
 }
 
 // The methods of Buffer validate their arguments, which takes longer than this.

@@ -22,7 +22,10 @@ export class BlockCursor {
   key = Buffer.allocUnsafeSlow(KEY_BYTES_KEPT);
   /** The length of the key without its tag. */
   keyBytes = 0;
+  /** Set by `find`. */
+  isDeletion = false;
   private block: Buffer = this.key;
+  private sharedBytes = 0;
   private valueStart = 0;
   private valueEnd = 0;
   private entriesEnd = 0;
@@ -38,32 +41,45 @@ export class BlockCursor {
     return this;
   }
 
-  get isDeletion(): boolean {
-    return this.key[this.keyBytes] === TYPE_DELETION;
-  }
-
   /** Moves to the next entry, or returns false if there is none. */
   next(): boolean {
-    if (this.valueEnd >= this.entriesEnd) return false;
-    const { block } = this;
-    this.position = this.valueEnd;
-    const sharedBytes = this.varint();
-    const length = sharedBytes + this.varint();
-    const valueBytes = this.varint();
-    const start = this.position - sharedBytes;
-    this.valueStart = start + length;
-    this.valueEnd = this.valueStart + valueBytes;
-    if (!(this.valueEnd <= this.entriesEnd) || length < TAG_BYTES)
-      throw new CorruptionError('block has an invalid entry');
+    if (!this.advance()) return false;
+    const { block, sharedBytes } = this;
+    const length = this.keyBytes + TAG_BYTES;
     if (length > this.key.length) this.key = Buffer.concat([this.key], length);
     const { key } = this;
-    for (let at = sharedBytes; at < length; at++) key[at] = block[start + at]!;
-    this.keyBytes = length - TAG_BYTES;
+    for (let at = sharedBytes; at < length; at++) key[at] = block[this.valueStart - length + at]!;
     return true;
   }
 
-  /** Moves to the newest version of a key, or returns false if the block has none. */
-  find(key: Buffer): boolean {
+  /**
+   * Moves to the newest version of a key, or returns false if the block has none. It does not assemble `key`, because
+   * an entry that shares the byte at which its predecessor differs from the wanted key needs no comparison.
+   */
+  find(wanted: Buffer): boolean {
+    const { block } = this;
+    this.seekRestart(wanted);
+    // The previous key, with its tag, has `matched` bytes in common with the wanted one, and then has `nextByte`.
+    for (let matched = 0, nextByte = 0; this.advance(); ) {
+      const { keyBytes, sharedBytes } = this;
+      if (sharedBytes <= matched) {
+        const start = this.valueStart - TAG_BYTES - keyBytes;
+        const limit = Math.min(keyBytes + TAG_BYTES, wanted.length);
+        for (matched = sharedBytes; matched < limit && block[start + matched] === wanted[matched]; )
+          matched++;
+        nextByte = block[start + matched]!;
+      }
+      const isPrefix = matched >= Math.min(keyBytes, wanted.length);
+      const order = isPrefix ? keyBytes - wanted.length : nextByte - wanted[matched]!;
+      if (order < 0) continue;
+      this.isDeletion = nextByte === TYPE_DELETION;
+      return order === 0;
+    }
+    return false;
+  }
+
+  /** Moves to before the last restart whose key is less than the wanted one, or before the first. */
+  private seekRestart(wanted: Buffer): void {
     const { block, entriesEnd } = this;
     let low = 0;
     for (let high = readUint32(block, block.length - 4) - 1; low < high; ) {
@@ -71,15 +87,25 @@ export class BlockCursor {
       this.position = readUint32(block, entriesEnd + 4 * middle) + 1;
       const length = this.varint();
       this.varint();
-      if (compareWithKey(block, this.position, this.position + length - TAG_BYTES, key) < 0) low = middle;
+      if (compareWithKey(block, this.position, this.position + length - TAG_BYTES, wanted) < 0) low = middle;
       else high = middle - 1;
     }
     this.valueEnd = readUint32(block, entriesEnd + 4 * low);
-    while (this.next()) {
-      const order = compareWithKey(this.key, 0, this.keyBytes, key);
-      if (order >= 0) return order === 0;
-    }
-    return false;
+  }
+
+  /** Like `next`, without assembling the key. */
+  private advance(): boolean {
+    if (this.valueEnd >= this.entriesEnd) return false;
+    this.position = this.valueEnd;
+    this.sharedBytes = this.varint();
+    const otherBytes = this.varint();
+    const valueBytes = this.varint();
+    this.keyBytes = this.sharedBytes + otherBytes - TAG_BYTES;
+    this.valueStart = this.position + otherBytes;
+    this.valueEnd = this.valueStart + valueBytes;
+    if (!(this.valueEnd <= this.entriesEnd && this.keyBytes >= 0))
+      throw new CorruptionError('block has an invalid entry');
+    return true;
   }
 
   copyValue(): Buffer {

@@ -4,6 +4,7 @@ import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import { EMPTY_ENGINE_STATS, type Engine, type EngineStats } from '../engine/engine.js';
 import type { DatabaseOwner } from '../engine/level-engine.js';
 import { PackedBatch, Slabs } from '../engine/packed-batch.js';
+import { sortRows } from '../engine/row-sort.js';
 import type { ValueLogOwner } from '../values/options.js';
 import { Channel, type Port } from './channel.js';
 import { decodeRange, type HostCalls, type Step, type ThreadCalls } from './protocol.js';
@@ -103,7 +104,10 @@ export class EngineServer implements ThreadCalls {
     const { batch } = this;
     this.batch = new Slabs();
     this.mayCreate = mayCreate;
-    await this.engine.write(new PackedBatch(batch.contents()), options);
+    await this.engine.write(
+      options.isUnsorted ? sortRows(batch) : new PackedBatch(batch.contents()),
+      options,
+    );
     batch.release();
     return this.stats();
   }

@@ -22,7 +22,7 @@ import {
   type ReclaimScope,
   type WriteOptions,
 } from '../engine/engine.js';
-import { PackedBatch, packedBytes, packRow, SLAB_BYTES_MAX } from '../engine/packed-batch.js';
+import { PackedBatch, packInSteps, SLAB_BYTES_MAX } from '../engine/packed-batch.js';
 import { rangeAfter } from '../engine/rows.js';
 import { FileReader } from '../file-reader.js';
 import { parseValueFileName, valueFilePath } from '../values/block.js';
@@ -114,26 +114,13 @@ class ThreadedEngine implements Engine {
   }
 
   private async sendRows(batch: EngineBatch): Promise<void> {
-    const { slab, channel } = this;
-    let used = 0;
     let sliceEndMs = this.deps.env.monotonicMs() + SLICE_MS.min;
-    for (const write of batch) {
-      const value = write.kind === 'put' ? write.value : undefined;
-      const rowBytes = packedBytes(write.key, value);
-      if (used > 0 && used + rowBytes > slab.length) {
-        channel.notify('addRows', slab.subarray(0, used));
-        used = 0;
+    for (const part of batch.parts?.() ?? [batch]) {
+      for (const rows of part instanceof PackedBatch ? part.slabs : packInSteps(part, this.slab)) {
+        this.channel.notify('addRows', rows);
         if (this.deps.env.monotonicMs() >= sliceEndMs) sliceEndMs = await this.nextSlice();
       }
-      if (rowBytes <= slab.length) used = packRow(write.key, value, slab, used);
-      else {
-        const own = Buffer.allocUnsafeSlow(rowBytes);
-        channel.notify('addRows', own.subarray(0, packRow(write.key, value, own, 0)));
-        await yieldToEventLoop(this.deps.env);
-      }
     }
-    // Sending a part of a buffer would copy all of it.
-    if (used > 0) channel.notify('addRows', new Uint8Array(slab.subarray(0, used)));
   }
 
   /** Lets the event loop run, and returns the time at which the next slice ends. */

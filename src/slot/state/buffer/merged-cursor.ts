@@ -42,9 +42,15 @@ export async function readMerged<Row extends object, Item, Result>(
   onBatch: (items: Item[], next: Buffer | undefined) => Result,
 ): Promise<Result | undefined> {
   const isCurrent = buffer.guard();
-  const batch = new MergedBatch(reader, range);
-  await batch.readEngine(engine);
-  if (!isCurrent()) return undefined;
+  const isReady = ({ packed }: Layer): boolean =>
+    reader.kind !== (RECORDS as RowKind<object>) || packed.sortStep();
+  let batch: MergedBatch<Row, Item>;
+  // The packed records of a bulk load are sorted in steps, between which the event loop runs.
+  do {
+    batch = new MergedBatch(reader, range);
+    await batch.readEngine(engine);
+    if (!isCurrent()) return undefined;
+  } while (!buffer.layers().every(isReady));
   for (const layer of buffer.layers()) batch.addLayer(layer);
   return onBatch(
     batch.rows.map(([, item]) => item),

@@ -3,41 +3,42 @@
  * into a few large buffers, like the arena of LevelDB's memtable. As objects, they would take five times the memory,
  * and would all be promoted to V8's old generation before their checkpoint.
  *
- * A row is identified by its *address*: the number of its buffer times `ADDRESS_SCALE`, plus its offset.
+ * A checkpoint hands the buffers to the storage thread as they are, which sorts the rows. Here they are found through a
+ * hash table, and are sorted only if a scan needs them.
  */
 
 import {
+  ADDRESS_SCALE,
   isDeletedAt,
   keyAt,
   keyBytesAt,
+  PackedBatch,
   packedBytes,
   ROW_HEADER_BYTES,
-  SLAB_BYTES_MAX,
   Slabs,
   valueAt,
 } from '../../../storage/engine/packed-batch.js';
 import { invariant } from '../../../util/assert.js';
 import type { Slicer } from '../../../util/bytes.js';
 import { SortedSet } from '../../../util/sorted-set.js';
-import { rankOfRecordKey } from '../../model/key-encoding.js';
+import { nameOfRecordKey, rankOfRecordKey } from '../../model/key-encoding.js';
+import { hashName } from '../pool/name-hash.js';
 import type { RowKind, RowTable } from './row-kinds.js';
 
-/** A row that is larger than this has a buffer of its own. */
-const ADDRESS_SCALE = SLAB_BYTES_MAX;
-/** Stands for the key that `find` is looking for. */
-const WANTED = -1;
 const ROW_OVERHEAD_BYTES = 32;
 /** A checkpoint holds another copy of each row while it hands it to the engine. */
 const COPIES = 2;
+/** Sorting this many rows takes about ten milliseconds. */
+const SORT_STEP_ROWS = 16_384;
+const NO_CELLS = new Int32Array(0);
+const CELLS_MIN = 16;
 
 /** The encoded rows of a table, which it shares with its snapshots. */
 class Arena implements RowKind<number> {
   readonly slabs = new Slabs();
-  wanted: Buffer | undefined;
   isShared = false;
 
   rank(address: number): number {
-    if (address === WANTED) return rankOfRecordKey(this.wanted!, 0);
     return rankOfRecordKey(this.slabOf(address).bytes, offsetOf(address) + ROW_HEADER_BYTES);
   }
 
@@ -46,9 +47,9 @@ class Arena implements RowKind<number> {
     const left = this.slabOf(stored).bytes;
     const leftAt = offsetOf(stored) + ROW_HEADER_BYTES;
     const leftBytes = keyBytesAt(left, offsetOf(stored));
-    const right = other === WANTED ? this.wanted! : this.slabOf(other).bytes;
-    const rightAt = other === WANTED ? 0 : offsetOf(other) + ROW_HEADER_BYTES;
-    const rightBytes = other === WANTED ? right.length : keyBytesAt(right, offsetOf(other));
+    const right = this.slabOf(other).bytes;
+    const rightAt = offsetOf(other) + ROW_HEADER_BYTES;
+    const rightBytes = keyBytesAt(right, offsetOf(other));
     for (let at = 0; at < leftBytes && at < rightBytes; at++) {
       const difference = left[leftAt + at]! - right[rightAt + at]!;
       if (difference !== 0) return difference;
@@ -79,32 +80,39 @@ class Arena implements RowKind<number> {
 
 export class PackedRecords implements RowTable<number> {
   kind = new Arena();
-  private rows = new SortedSet(this.kind);
+  /** In the order of writing. */
+  private addresses: number[] = [];
+  /** A hash table with linear probing, at most half full. A cell is a name's hash and its place in `addresses` plus one. */
+  private cells = NO_CELLS;
+  /** Has the first `sortedCount` rows. */
+  private sorted = new SortedSet(this.kind);
+  private sortedCount = 0;
   bytes = 0;
 
   get size(): number {
-    return this.rows.size;
+    return this.addresses.length;
   }
 
   /**
    * Adds a row, or a deletion if `value` is undefined. It may replace only a deletion, which happens because a rebuilt
    * key filter omits deleted keys.
    */
-  add(key: Buffer, value: Buffer | undefined): void {
-    const { slabs } = this.kind;
-    const offset = slabs.addRow(key, value);
+  add(name: string, key: Buffer, value: Buffer | undefined): void {
+    const { addresses, kind } = this;
+    if (4 * addresses.length >= this.cells.length) this.grow();
+    const hash = hashName(name)[0]!;
+    const cell = this.cellOf(name, hash);
+    const replaced = this.addressIn(cell);
+    invariant(replaced === undefined || kind.isDeleted(replaced), 'a key was packed twice into one layer');
+    const offset = kind.slabs.addRow(key, value);
     this.bytes += ROW_OVERHEAD_BYTES + COPIES * packedBytes(key, value);
-    const replaced = this.rows.put((slabs.all.length - 1) * ADDRESS_SCALE + offset);
-    invariant(
-      replaced === undefined || this.kind.isDeleted(replaced),
-      'a key was packed twice into one layer',
-    );
+    this.cells[cell] = hash;
+    this.cells[cell + 1] = addresses.push((kind.slabs.all.length - 1) * ADDRESS_SCALE + offset);
   }
 
-  /** Returns the address of the row with this engine key. */
-  find(key: Buffer): number | undefined {
-    this.kind.wanted = key;
-    return this.rows.get(WANTED);
+  /** Returns the address of the key's row. */
+  find(name: string): number | undefined {
+    return this.size === 0 ? undefined : this.addressIn(this.cellOf(name, hashName(name)[0]!));
   }
 
   /** Returns a copy of the row's value, which outlives the table. */
@@ -117,19 +125,61 @@ export class PackedRecords implements RowTable<number> {
     if (!this.kind.isShared) this.kind.slabs.release();
   }
 
+  /** Sorts some of the rows, and returns true if `seek` has none left to sort. */
+  sortStep(): boolean {
+    const end = Math.min(this.size, this.sortedCount + SORT_STEP_ROWS);
+    while (this.sortedCount < end) this.sorted.put(this.addresses[this.sortedCount++]!);
+    return end === this.size;
+  }
+
   seek(isBefore: (address: number) => boolean, isBackwards?: boolean): Iterable<number> {
-    return this.rows.seek(isBefore, isBackwards);
+    while (!this.sortStep());
+    return this.sorted.seek(isBefore, isBackwards);
   }
 
   [Symbol.iterator](): Iterator<number> {
-    return this.rows[Symbol.iterator]();
+    return this.addresses.values();
+  }
+
+  asBatch(): PackedBatch {
+    return new PackedBatch(this.kind.slabs.contents());
   }
 
   copyFrom(other: PackedRecords): void {
     this.kind = other.kind;
     this.kind.isShared = true;
-    this.rows = new SortedSet(this.kind);
-    this.rows.copyFrom(other.rows);
+    this.addresses = other.addresses.slice();
+    this.sorted = new SortedSet(this.kind);
+    this.sorted.copyFrom(other.sorted);
+    this.sortedCount = other.sortedCount;
+  }
+
+  /** Returns the index of the name's cell, or else of the empty one that it would get. */
+  private cellOf(name: string, hash: number): number {
+    const { cells } = this;
+    for (let cell = (hash << 1) & (cells.length - 1); ; cell = (cell + 2) & (cells.length - 1)) {
+      if (cells[cell + 1] === 0) return cell;
+      if (cells[cell] === hash && nameOfRecordKey(this.kind.key(0, this.addressIn(cell)!)) === name)
+        return cell;
+    }
+  }
+
+  private addressIn(cell: number): number | undefined {
+    const place = this.cells[cell + 1]!;
+    return place === 0 ? undefined : this.addresses[place - 1];
+  }
+
+  private grow(): void {
+    const old = this.cells;
+    const cells = new Int32Array(Math.max(2 * CELLS_MIN, 2 * old.length));
+    for (let from = 0; from < old.length; from += 2) {
+      if (old[from + 1] === 0) continue;
+      let cell = (old[from]! << 1) & (cells.length - 1);
+      while (cells[cell + 1] !== 0) cell = (cell + 2) & (cells.length - 1);
+      cells[cell] = old[from]!;
+      cells[cell + 1] = old[from + 1]!;
+    }
+    this.cells = cells;
   }
 }
 

@@ -121,9 +121,9 @@ export class Loader implements InlinePageLoader {
     state.inlineLoader = this;
     this.filterBuilder = new FilterBuilder(deps.env, state);
     const recordLoads = (headOnly: boolean): RecordLoads =>
-      new RecordLoads((keys, names) => {
-        deps.shared.stats.recordsLoaded += keys.length;
-        return state.loadUncached(keys, names, headOnly);
+      new RecordLoads((names) => {
+        deps.shared.stats.recordsLoaded += names.length;
+        return state.loadUncached(names, headOnly);
       });
     this.records = recordLoads(false);
     this.recordHeads = recordLoads(true);
@@ -232,8 +232,8 @@ export class Loader implements InlinePageLoader {
     return (headOnly ? this.state.findHead(name) : this.state.find(name)) !== undefined;
   }
 
-  private loadRecord({ key, headOnly }: Extract<PageNeed, { kind: 'record' }>, name: string): Promise<void> {
-    return (headOnly ? this.recordHeads : this.records).load(key, name);
+  private loadRecord({ headOnly }: Extract<PageNeed, { kind: 'record' }>, name: string): Promise<void> {
+    return (headOnly ? this.recordHeads : this.records).load(name);
   }
 
   private beginInlineRead(): number | undefined {
@@ -386,7 +386,7 @@ export class Loader implements InlinePageLoader {
     for (const need of needs) {
       if (need.kind === 'page') await this.state.loadPages([need], removals);
       if (need.kind === 'record' && !this.isCached(pinNameOf(need), need.headOnly))
-        await this.state.loadUncached([need.key], [pinNameOf(need)], need.headOnly);
+        await this.state.loadUncached([pinNameOf(need)], need.headOnly);
       if (need.kind === 'expiries') await this.state.loadExpiries();
       if (need.kind === 'range') await loadScanRange(this.state, need.scanRange, progress);
     }

@@ -9,7 +9,6 @@ import { ChurnMap } from '../../../util/churn-map.js';
 const BATCH_KEYS_MAX = 32;
 
 interface Batch {
-  readonly keys: Buffer[];
   readonly names: string[];
   readonly done: Promise<void>;
 }
@@ -19,28 +18,27 @@ export class RecordLoads {
   /** The batch that still accepts keys. It starts as soon as the running code has finished. */
   private open: Batch | undefined;
 
-  constructor(private readonly read: (keys: readonly Buffer[], names: readonly string[]) => Promise<void>) {}
+  constructor(private readonly read: (names: readonly string[]) => Promise<void>) {}
 
   /** Resolves when the batch that contains the key has been read. */
-  load(key: Buffer, name: string): Promise<void> {
+  load(name: string): Promise<void> {
     const existing = this.inFlight.get(name);
     if (existing !== undefined) return existing.done;
-    if (this.open === undefined || this.open.keys.length >= BATCH_KEYS_MAX) this.open = this.createBatch();
-    this.open.keys.push(key);
+    if (this.open === undefined || this.open.names.length >= BATCH_KEYS_MAX) this.open = this.createBatch();
     this.open.names.push(name);
     this.inFlight.set(name, this.open);
     return this.open.done;
   }
 
   private createBatch(): Batch {
-    const batch: Batch = { keys: [], names: [], done: Promise.resolve().then(() => this.run(batch)) };
+    const batch: Batch = { names: [], done: Promise.resolve().then(() => this.run(batch)) };
     return batch;
   }
 
   private async run(batch: Batch): Promise<void> {
     if (this.open === batch) this.open = undefined;
     try {
-      await this.read(batch.keys, batch.names);
+      await this.read(batch.names);
     } finally {
       for (const name of batch.names) this.inFlight.delete(name);
     }
