@@ -244,7 +244,11 @@ test('detects a leader that commits an entry of an earlier term by counting repl
 
 test('detects a read index below the commit index at the time of the request', () => {
   const { violations, createReporter: own } = createReporter();
-  const reads = new Reads(own, () => 5);
+  const reads = new Reads(
+    own,
+    () => 5,
+    () => 5,
+  );
   const { slot } = new Replica();
   const requests = {};
   Object.assign(slot, { requests });

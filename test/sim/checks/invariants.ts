@@ -85,7 +85,11 @@ export class Invariants {
       this.keyRanges.applied(groupId, entry);
     });
     this.keyRanges = new KeyRanges(reporter);
-    this.reads = new Reads(reporter, (groupId) => this.logs.committedTo(groupId));
+    this.reads = new Reads(
+      reporter,
+      (groupId) => this.logs.committedTo(groupId),
+      (slot) => this.logs.visibleTo(slot),
+    );
     this.limits = new Limits(reporter, settings);
     this.slotTime = new SlotTime(reporter, deps.trueTime);
     this.lostWrites = new LostWrites(reporter, (groupId, index) => this.applied.termAt(groupId, index));

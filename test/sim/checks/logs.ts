@@ -33,6 +33,8 @@ class GroupLog {
   private readonly prefixes: Map<number, number>[] = [];
   /** By index - 1. */
   readonly committed: Committed[] = [];
+  /** The highest index whose commit a second replica, or a restarted one, has learned of. */
+  sharedTo = 0;
 
   hashAt(index: number, term: number): number | undefined {
     return index === 0 ? 0 : this.prefixes[index]?.get(term);
@@ -109,6 +111,18 @@ export class Logs {
       applied: settledIndex(slot),
       wasLeader: leads,
     });
+  }
+
+  /**
+   * Returns the highest index that a read on this replica must reflect. That is the commit index, except for entries
+   * that a group's only member has committed in its current term, and of which no other replica knows.
+   */
+  visibleTo(slot: NodeSlot): number {
+    const group = this.groupOf(slot);
+    const { term, configuration } = slot.status;
+    const { voters, votersOutgoing, learners } = configuration;
+    if (voters.length + votersOutgoing.length + learners.length > 1) return group.committed.length;
+    return Math.max(group.sharedTo, group.endBefore(term));
   }
 
   /** Returns the highest index of the group that is known to be committed. */
@@ -233,8 +247,11 @@ export class Logs {
   }
 
   private commitMoved(slot: NodeSlot, seen: ReplicaState, log: RaftLog): void {
-    const { committed } = this.groupOf(slot);
+    const group = this.groupOf(slot);
+    const { committed } = group;
     const to = log.commitIndex;
+    if (seen.commit < committed.length)
+      group.sharedTo = Math.max(group.sharedTo, Math.min(to, committed.length));
     const { term: inTerm } = raftState(slot);
     for (let index = committed.length + 1; index <= to; index++) {
       committed.push({ hash: seen.hashes[index]!, inTerm });

@@ -1,7 +1,7 @@
 /**
  * Checks each read index directly, without relying on a client to notice a stale read. The index must be at
  * least the highest index that was committed on any replica when the read was requested. This applies to
- * ReadIndex rounds, lease reads and single-voter groups.
+ * ReadIndex rounds, lease reads and single-voter groups. The only exception is described at `Logs.visibleTo`.
  */
 import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { Reporter } from './reporter.js';
@@ -14,6 +14,7 @@ export class Reads {
   constructor(
     private readonly reporter: Reporter,
     private readonly committedTo: (groupId: number) => number,
+    private readonly visibleTo: (slot: NodeSlot) => number,
   ) {}
 
   observe({ requests, descriptor: { groupId } }: NodeSlot): void {
@@ -32,8 +33,10 @@ export class Reads {
   }
 
   /** Checks a read that was served immediately, at the replica's applied index. */
-  servedImmediately({ appliedPosition: { index }, descriptor: { groupId } }: NodeSlot): void {
-    const minIndex = this.committedTo(groupId);
+  servedImmediately(slot: NodeSlot): void {
+    const { index } = slot.appliedPosition;
+    const { groupId } = slot.descriptor;
+    const minIndex = this.visibleTo(slot);
     if (index < minIndex)
       this.reporter.fail(
         `group ${groupId}: a read at ${index} was requested when ${minIndex} was already committed`,
