@@ -34,6 +34,16 @@ for (const isByRange of [false, true])
     );
     assert.ok(iterate.mock.callCount() > 1, 'the event loop ran during the sort');
 
+    assert.ok(buffer.snapshot().layers()[0]!.packed.sortStep(), 'the next snapshot does not start over');
+    assert.throws(() => snapshot.layers()[0]!.packed.find('later'), /a copy/);
+
+    add('unsorted');
+    const overtaken = buffer.snapshot();
+    add('last');
+    assert.ok(packed.sortStep());
+    const seen = await readMerged({ engine, buffer: overtaken }, reader, range, (names) => new Set(names));
+    assert.deepEqual(seen, new Set([...NAMES, 'later', 'unsorted']));
+
     await engine.write(packed.asBatch(), { sync: true });
     const names = [...NAMES.slice(0, 200), 'later'];
     assert.deepEqual((await engine.getMany(names.map(keyOf))).map(String), names);

@@ -56,8 +56,8 @@ export class Reads<R> {
 
   /**
    * Serves a read immediately under the lease. The caller must have checked that the session has no pending
-   * requests here and that all committed entries are applied. Returns undefined if the read must wait; the caller
-   * must then queue it. Even then, some of its records may have been loaded.
+   * requests here and that every write that a client can know of is applied. Returns undefined if the read must
+   * wait; the caller must then queue it. Even then, some of its records may have been loaded.
    */
   tryNow(body: RequestBody): readonly R[] | undefined {
     const keys = this.keysToPrefetch(body);

@@ -87,6 +87,8 @@ export class PackedRecords implements RowTable<number> {
   /** Has the first `sortedCount` rows. */
   private sorted = new SortedSet(this.kind);
   private sortedCount = 0;
+  /** Set in a copy. */
+  private original: PackedRecords | undefined;
   bytes = 0;
 
   get size(): number {
@@ -112,6 +114,7 @@ export class PackedRecords implements RowTable<number> {
 
   /** Returns the address of the key's row. */
   find(name: string): number | undefined {
+    invariant(this.original === undefined, 'a copy of the packed records was searched by name');
     return this.size === 0 ? undefined : this.addressIn(this.cellOf(name, hashName(name)[0]!));
   }
 
@@ -127,8 +130,14 @@ export class PackedRecords implements RowTable<number> {
 
   /** Sorts some of the rows, and returns true if `seek` has none left to sort. */
   sortStep(): boolean {
-    const end = Math.min(this.size, this.sortedCount + SORT_STEP_ROWS);
-    while (this.sortedCount < end) this.sorted.put(this.addresses[this.sortedCount++]!);
+    if (this.sortedCount === this.size) return true;
+    // The original keeps the result for later copies, unless it is already ahead of this one.
+    const table =
+      this.original !== undefined && this.original.sortedCount <= this.size ? this.original : this;
+    const end = Math.min(this.size, table.sortedCount + SORT_STEP_ROWS);
+    while (table.sortedCount < end) table.sorted.put(table.addresses[table.sortedCount++]!);
+    if (table !== this) this.sorted.copyFrom(table.sorted);
+    this.sortedCount = end;
     return end === this.size;
   }
 
@@ -146,6 +155,7 @@ export class PackedRecords implements RowTable<number> {
   }
 
   copyFrom(other: PackedRecords): void {
+    this.original = other;
     this.kind = other.kind;
     this.kind.isShared = true;
     this.addresses = other.addresses.slice();
