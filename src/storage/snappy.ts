@@ -18,7 +18,7 @@ const SHORT_LITERAL_BYTES_MAX = 60;
 const BULK_COPY_BYTES_MIN = 48;
 const HASH_BITS = 12;
 /** The compressor's step grows by one byte after this many attempts without a match. */
-const SKIP_BITS = 3;
+const SKIP_BITS = 4;
 /** No element decompresses to more than this multiple of its own size. */
 const EXPANSION_MAX = 22;
 
