@@ -17,6 +17,7 @@ import { loadProto, serviceDefinition } from '../rpc/grpc/proto.js';
 import { addReflection } from '../rpc/grpc/reflection.js';
 import { type OpsHttp, type OpsHttpOptions, startOpsHttp } from '../rpc/http/ops-http.js';
 import type { ServerCertificate } from '../rpc/http/same-port-tls.js';
+import { canConnect } from '../rpc/net/port-probe.js';
 import { managerAddresses, reachableHost } from '../rpc/placement/manager-addresses.js';
 import { loadPlacementProto } from '../rpc/placement/placement-wire.js';
 import { hostPort, isLoopback, type Security } from '../rpc/security/credentials.js';
@@ -33,6 +34,7 @@ import { Leadership } from './leadership.js';
 import { Manager, type ManagerOptions } from './manager.js';
 import { comparableSettings, type MigrationServiceDeps, migrationHandlers } from './migration/service.js';
 import type { ClusterRecord } from './model.js';
+import { CloneGuard } from './nodes/clones.js';
 import { compactHandler } from './nodes/compaction.js';
 import { restoreHandlers } from './restore/service.js';
 import { adminHandlers } from './services/admin.js';
@@ -264,8 +266,10 @@ function addServices(
     manager.nodeRegistry.noteLoads(nodeId, activity);
     site.dashboard.recordActivity(nodeId, activity);
   };
-  const identify: PlacementOptions['identify'] = (address, timeoutMs) =>
-    exchangeAddresses(address, { security, env }, {}, timeoutMs);
+  const cloneGuard = new CloneGuard(env, {
+    identify: (address, timeoutMs) => exchangeAddresses(address, { security, env }, {}, timeoutMs),
+    canConnect,
+  });
   const sessions = placementHandlers({
     manager,
     calls: placement,
@@ -273,7 +277,7 @@ function addServices(
     isLeaderless: () => leadership.unavailableReason !== undefined,
     clusterId,
     onActivity,
-    identify,
+    cloneGuard,
   });
   server.addService(placementDefinition, sessions);
   const dispatchers = [admin, placement];

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lostCommitsReason } from '../../src/cluster/lost-commits.js';
-import { rejectClone } from '../../src/pm/nodes/clones.js';
+import { CloneGuard, type NodeProbes, STALL_MAX_MS } from '../../src/pm/nodes/clones.js';
 import { address, type HarnessNode, PmHarness, registrationKey } from './pm-harness.js';
 
 test('a new boot or address is rejected only while another process of the same node responds', async () => {
@@ -16,8 +16,13 @@ test('a new boot or address is rejected only while another process of the same n
   });
   const { clusterId, nodeId } = await harness.clock.settle(manager.register(registration(7000, 1, 'aa')));
   const original = { clusterId, nodeId, bootId: 'aa' };
+  const rejectClone = (request: ReturnType<typeof registration>, identify: NodeProbes['identify']) =>
+    new CloneGuard(harness.clock.env(99).env, { identify, canConnect: async () => false }).rejectClone(
+      manager.state(),
+      request,
+    );
   const check = (request: ReturnType<typeof registration>, running: typeof original | undefined) =>
-    rejectClone(manager.state(), request, async () => running);
+    rejectClone(request, async () => running);
   for (const clone of [
     registration(8000, 1, 'aa'),
     registration(8000, 2, 'bb'),
@@ -34,12 +39,46 @@ test('a new boot or address is rejected only while another process of the same n
   for (const port of [7000, 8000]) await check(registration(port, 2, 'bb'), { ...original, bootId: 'bb' });
 
   const respondAfter3s = async (_address: string, timeoutMs = 0) => (timeoutMs > 3000 ? original : undefined);
-  await assert.rejects(rejectClone(manager.state(), registration(8000, 2, 'bb'), respondAfter3s), {
+  await assert.rejects(rejectClone(registration(8000, 2, 'bb'), respondAfter3s), {
     code: 'DATA_LOSS',
   });
 
   const noProbe = () => assert.fail('the caller would give up during the probe, and start');
-  await assert.rejects(rejectClone(manager.state(), registration(8000, 0, ''), noProbe), /an outdated copy/);
+  await assert.rejects(rejectClone(registration(8000, 0, ''), noProbe), /an outdated copy/);
+});
+
+test('a clone does not replace an original that is stalled, unless the stall lasts too long', async () => {
+  const harness = new PmHarness();
+  const { manager } = await harness.pm();
+  const first = {
+    registrationKey: registrationKey('a'),
+    address: address('a', 7000),
+    boot: { number: 1, id: 'aa' },
+  };
+  const clone = { ...first, address: address('a', 8000), boot: { number: 2, id: 'bb' } };
+  const identity = await harness.clock.settle(manager.register(first));
+  let answer: (typeof identity & { bootId: string }) | undefined;
+  const guard = new CloneGuard(harness.clock.env(99).env, {
+    identify: async () => answer,
+    canConnect: async () => true,
+  });
+  const register = () => guard.rejectClone(manager.state(), clone);
+  const waitOutStall = async () => {
+    for (let ms = 0; ms < STALL_MAX_MS; ms += 5000) {
+      await assert.rejects(register(), { code: 'UNAVAILABLE', message: /may still be running at/ });
+      await harness.clock.pass(5000);
+    }
+  };
+  await waitOutStall();
+  answer = { ...identity, bootId: 'aa' };
+  await assert.rejects(register(), { code: 'DATA_LOSS' });
+  answer = undefined;
+  await waitOutStall();
+  await register();
+
+  // A stall that was observed long ago does not count toward the next one.
+  await harness.clock.pass(STALL_MAX_MS);
+  await waitOutStall();
 });
 
 test('a replica with lost writes is the first risk, and is not rebuilt', async () => {

@@ -32,7 +32,7 @@ import { type ReportDelta, ReportDeltaDecoder } from '../../rpc/placement/report
 import { decodeBoot, decodeNodeAddress, decodeUser } from '../../rpc/placement/topology-wire.js';
 import { PmError } from '../errors.js';
 import type { Manager } from '../manager.js';
-import { type IdentifyNode, rejectClone } from '../nodes/clones.js';
+import type { CloneGuard } from '../nodes/clones.js';
 import type { NodeSession } from '../nodes/registry.js';
 import { TopologyMessages } from '../topology-messages.js';
 import { type CallDispatcher, LOCAL } from './call-dispatcher.js';
@@ -44,7 +44,7 @@ export interface PlacementOptions {
   isLeaderless(): boolean;
   /** Returns the id of the cluster to which this process belongs, or an empty string if it has none yet. */
   clusterId(): string;
-  readonly identify: IdentifyNode;
+  readonly cloneGuard: CloneGuard;
   /** Called with the activity that a node reports. */
   onActivity(nodeId: number, activity: Activity): void;
 }
@@ -67,7 +67,7 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
         featureLevel: request.featureLevel || FIRST_LEVEL,
         ...(request.pmAddresses && { pmAddresses: request.pmAddresses }),
       };
-      await rejectClone(manager.state(), registration, options.identify);
+      await options.cloneGuard.rejectClone(manager.state(), registration);
       return manager.register(registration);
     }),
     OpenDatabase: calls.unary(
