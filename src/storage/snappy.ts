@@ -6,24 +6,30 @@
  * A compressed block is a varint with the decompressed length, followed by elements. Each element starts with
  * a tag byte, whose two low bits select a literal (0) or a copy of earlier output (1, 2 or 3).
  */
+import { Slicer } from '../util/bytes.js';
 import { CorruptionError } from './corruption.js';
 
 const MATCH_BYTES_MIN = 4;
 const COPY_BYTES_MAX = 64;
 const LONGEST_COPY_TAG = 2 | ((COPY_BYTES_MAX - 1) << 2);
-const COPY_DISTANCE_MAX = 0xffff;
 /** A literal up to this length stores its length in the tag. */
 const SHORT_LITERAL_BYTES_MAX = 60;
 /** Shorter runs are copied in a loop, which is faster than creating a view of them. */
 const BULK_COPY_BYTES_MIN = 48;
 const HASH_BITS = 12;
+/** The input is compressed in fragments of this size, so every distance fits into two bytes. */
+const FRAGMENT_BYTES = 64 * 1024;
 /** The compressor's step grows by one byte after this many attempts without a match. */
 const SKIP_BITS = 4;
 /** No element decompresses to more than this multiple of its own size. */
 const EXPANSION_MAX = 22;
 
 /** The latest input position for each hash of four bytes. */
-const positions = new Int32Array(1 << HASH_BITS);
+const positions = new Uint16Array(1 << HASH_BITS);
+/** Holds a fragment, followed by its output. V8 omits most of its checks for a buffer that is a constant. */
+const work = new Uint8Array(FRAGMENT_BYTES + compressedBytesMax(FRAGMENT_BYTES));
+const words = new DataView(work.buffer);
+const output = new Slicer(Buffer.from(work.buffer));
 
 /** Returns the space that `compressSnappy` may need for an input of this size. */
 export function compressedBytesMax(inputBytes: number): number {
@@ -36,56 +42,69 @@ export function compressSnappy(input: Buffer, out: Buffer, start: number): numbe
   let length = input.length;
   for (; length >= 128; length >>>= 7) out[to++] = length | 128;
   out[to++] = length;
+  for (let from = 0; from < input.length; from += FRAGMENT_BYTES) {
+    const fragment = input.length <= FRAGMENT_BYTES ? input : input.subarray(from, from + FRAGMENT_BYTES);
+    work.set(fragment);
+    const bytes = compressFragment(fragment.length) - fragment.length;
+    out.set(output.slice(fragment.length, bytes), to);
+    to += bytes;
+  }
+  return to;
+}
+
+/** Returns the end of the output, which starts at `length`. */
+function compressFragment(length: number): number {
   positions.fill(0);
-  const words = new DataView(input.buffer, input.byteOffset, input.length);
-  const lastWord = input.length - MATCH_BYTES_MIN;
+  const lastWord = length - MATCH_BYTES_MIN;
+  let to = length;
   let literalFrom = 0;
   for (let at = 1, misses = 0; at <= lastWord; ) {
     const word = words.getInt32(at, true);
     const hash = Math.imul(word, 0x1e35a7bd) >>> (32 - HASH_BITS);
-    let distance = at - positions[hash]!;
+    const candidate = positions[hash]!;
     positions[hash] = at;
-    if (distance > COPY_DISTANCE_MAX || words.getInt32(at - distance, true) !== word) distance = 0;
-    if (distance === 0) {
+    if (words.getInt32(candidate, true) !== word) {
       at += 1 + (misses++ >> SKIP_BITS);
       continue;
     }
+    const distance = at - candidate;
     let end = at + MATCH_BYTES_MIN;
     while (end <= lastWord && words.getInt32(end, true) === words.getInt32(end - distance, true)) end += 4;
-    while (end < input.length && input[end] === input[end - distance]) end++;
+    while (end < length && work[end] === work[end - distance]) end++;
     // Large steps may have skipped the beginning of the match.
-    while (at > literalFrom && at > distance && input[at - 1] === input[at - 1 - distance]) at--;
-    to = writeCopy(distance, end - at, out, writeLiteral(input, literalFrom, at, out, to));
+    while (at > literalFrom && at > distance && work[at - 1] === work[at - 1 - distance]) at--;
+    to = writeCopy(distance, end - at, writeLiteral(literalFrom, at, to));
     at = end;
     literalFrom = end;
     misses = 0;
   }
-  return writeLiteral(input, literalFrom, input.length, out, to);
+  return writeLiteral(literalFrom, length, to);
 }
 
-function writeLiteral(input: Buffer, from: number, end: number, out: Buffer, start: number): number {
+function writeLiteral(from: number, end: number, start: number): number {
   const length = end - from;
   if (length === 0) return start;
   let to = start + 1;
-  if (length <= SHORT_LITERAL_BYTES_MAX) out[start] = (length - 1) << 2;
+  if (length <= SHORT_LITERAL_BYTES_MAX) work[start] = (length - 1) << 2;
   else {
-    for (let rest = length - 1; rest > 0; rest >>>= 8) out[to++] = rest;
-    out[start] = (SHORT_LITERAL_BYTES_MAX + to - start - 2) << 2;
+    for (let rest = length - 1; rest > 0; rest >>>= 8) work[to++] = rest;
+    work[start] = (SHORT_LITERAL_BYTES_MAX + to - start - 2) << 2;
   }
-  copyBytes(input, from, length, out, to);
+  if (length >= 4 * BULK_COPY_BYTES_MIN) work.copyWithin(to, from, end);
+  else for (let at = 0; at < length; at += 4) words.setInt32(to + at, words.getInt32(from + at, true), true);
   return to + length;
 }
 
-function writeCopy(distance: number, length: number, out: Buffer, start: number): number {
+function writeCopy(distance: number, length: number, start: number): number {
   let to = start;
   for (let rest = length; rest > 0; rest -= COPY_BYTES_MAX) {
     if (rest >= MATCH_BYTES_MIN && rest < 12 && distance < 2048) {
-      out[to++] = 1 | ((rest - MATCH_BYTES_MIN) << 2) | ((distance >> 8) << 5);
-      out[to++] = distance;
+      work[to++] = 1 | ((rest - MATCH_BYTES_MIN) << 2) | ((distance >> 8) << 5);
+      work[to++] = distance;
     } else {
-      out[to++] = 2 | ((Math.min(rest, COPY_BYTES_MAX) - 1) << 2);
-      out[to++] = distance;
-      out[to++] = distance >> 8;
+      work[to++] = 2 | ((Math.min(rest, COPY_BYTES_MAX) - 1) << 2);
+      work[to++] = distance;
+      work[to++] = distance >> 8;
     }
   }
   return to;
