@@ -34,7 +34,7 @@ import { Leadership } from './leadership.js';
 import { Manager, type ManagerOptions } from './manager.js';
 import { comparableSettings, type MigrationServiceDeps, migrationHandlers } from './migration/service.js';
 import type { ClusterRecord } from './model.js';
-import { CloneGuard } from './nodes/clones.js';
+import { CloneGuard, type NodeProbes } from './nodes/clones.js';
 import { compactHandler } from './nodes/compaction.js';
 import { restoreHandlers } from './restore/service.js';
 import { adminHandlers } from './services/admin.js';
@@ -266,10 +266,8 @@ function addServices(
     manager.nodeRegistry.noteLoads(nodeId, activity);
     site.dashboard.recordActivity(nodeId, activity);
   };
-  const cloneGuard = new CloneGuard(env, {
-    identify: (address, timeoutMs) => exchangeAddresses(address, { security, env }, {}, timeoutMs),
-    canConnect,
-  });
+  const identify: NodeProbes['identify'] = (address, timeoutMs) =>
+    exchangeAddresses(address, { security, env }, {}, timeoutMs);
   const sessions = placementHandlers({
     manager,
     calls: placement,
@@ -277,7 +275,7 @@ function addServices(
     isLeaderless: () => leadership.unavailableReason !== undefined,
     clusterId,
     onActivity,
-    cloneGuard,
+    cloneGuard: new CloneGuard(env, { identify, canConnect }),
   });
   server.addService(placementDefinition, sessions);
   const dispatchers = [admin, placement];
