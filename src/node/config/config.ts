@@ -478,7 +478,7 @@ export function toNodeSettings(config: NodeConfig): NodeSettings {
     },
     snapshot: {
       chunkBytes: SNAPSHOT_CHUNK_BYTES_MAX,
-      windowChunks: 16,
+      windowChunks: 32,
       bytesPerSecond: config.snapshotBytesPerSecond,
       silenceMs: 10_000,
       retryMs: 1000,

@@ -270,8 +270,8 @@ export function keyWithoutState(bytes: Buffer): Buffer {
 
 export function keyInState(stateId: number, suffix: Buffer): Buffer {
   const out = Buffer.allocUnsafe(4 + suffix.length);
-  out.writeUInt32BE(stateId);
-  suffix.copy(out, 4);
+  writeWord(out, 0, stateId);
+  out.set(suffix, 4);
   return out;
 }
 

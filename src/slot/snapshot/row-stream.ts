@@ -12,7 +12,7 @@
  * `ROW_BYTES_MAX`.
  */
 import { crc32c } from '@node-rs/crc32';
-import { FormatError } from '../../util/bytes.js';
+import { FormatError, Slicer } from '../../util/bytes.js';
 import { plural } from '../../util/plural.js';
 
 export interface Row {
@@ -23,50 +23,62 @@ export interface Row {
 const HEADER_BYTES = 8;
 /** Larger than any row that a log entry can produce, even if every byte of its key is escaped. */
 const ROW_BYTES_MAX = 256 * 1024 * 1024;
+const NO_BYTES = Buffer.allocUnsafe(0);
+const header = Buffer.alloc(HEADER_BYTES);
 
 export class RowChunker {
   rows = 0;
   /** CRC32C of all chunks returned so far. */
   checksum = 0;
-  private buffers: Buffer[] = [];
-  private bytes = 0;
+  private readonly full: Buffer[] = [];
+  /** The chunk that is being filled. It is allocated when it is needed. */
+  private chunk = NO_BYTES;
+  private used = 0;
 
   constructor(private readonly chunkBytes: number) {}
 
   add({ key, value }: Row): void {
-    const header = Buffer.allocUnsafe(HEADER_BYTES);
     header.writeUInt32BE(key.length, 0);
     header.writeUInt32BE(value.length, 4);
-    this.buffers.push(header, key, value);
-    this.bytes += HEADER_BYTES + key.length + value.length;
+    this.append(header);
+    this.append(key);
+    this.append(value);
     this.rows++;
   }
 
   /** Yields the full chunks that are buffered. If `flush` is set, also yields the final partial chunk. */
   *takeChunks(flush: boolean): Iterable<Buffer> {
-    const data = Buffer.concat(this.buffers, this.bytes);
-    let at = 0;
-    while (data.length - at >= this.chunkBytes || (flush && at < data.length)) {
-      const chunk = data.subarray(at, at + this.chunkBytes);
-      at += chunk.length;
+    if (flush && this.used > 0) this.closeChunk();
+    for (const chunk of this.full.splice(0)) {
       this.checksum = crc32c(chunk, this.checksum);
       yield chunk;
     }
-    this.buffers = [data.subarray(at)];
-    this.bytes = data.length - at;
   }
 
   /** The buffered bytes as a fraction of a chunk. */
   get fill(): number {
-    return this.bytes / this.chunkBytes;
+    return this.full.length + this.used / this.chunkBytes;
   }
 
-  /**
-   * Whether a full chunk is buffered. Callers check this before `takeChunks`, to avoid copying the buffered
-   * data after every row.
-   */
   get hasFullChunk(): boolean {
-    return this.bytes >= this.chunkBytes;
+    return this.full.length > 0;
+  }
+
+  private append(bytes: Buffer): void {
+    for (let at = 0; at < bytes.length; ) {
+      if (this.used === 0) this.chunk = Buffer.allocUnsafe(this.chunkBytes);
+      const count = Math.min(bytes.length - at, this.chunkBytes - this.used);
+      this.chunk.set(count === bytes.length ? bytes : bytes.subarray(at, at + count), this.used);
+      at += count;
+      this.used += count;
+      if (this.used === this.chunkBytes) this.closeChunk();
+    }
+  }
+
+  private closeChunk(): void {
+    this.full.push(this.chunk.subarray(0, this.used));
+    this.chunk = NO_BYTES;
+    this.used = 0;
   }
 }
 
@@ -85,11 +97,13 @@ export class RowAssembler {
     this.bytes += chunk.length;
     if (this.bytes < this.neededBytes) return [];
     const data = Buffer.concat(this.buffers, this.bytes);
+    const slicer = new Slicer(data);
     const rows: Row[] = [];
     let at = 0;
     for (let end = this.rowEnd(data, at); end <= data.length; end = this.rowEnd(data, at)) {
-      const keyEnd = at + HEADER_BYTES + data.readUInt32BE(at);
-      rows.push({ key: data.subarray(at + HEADER_BYTES, keyEnd), value: data.subarray(keyEnd, end) });
+      const key = slicer.slice(at + HEADER_BYTES, data.readUInt32BE(at));
+      const keyEnd = at + HEADER_BYTES + key.length;
+      rows.push({ key, value: slicer.slice(keyEnd, end - keyEnd) });
       at = end;
     }
     this.neededBytes = this.rowEnd(data, at) - at;

@@ -272,7 +272,7 @@ export async function* snapshotChunks(
     const settled = reading?.catch(() => {});
     try {
       for (const [key, value] of page) {
-        if (key.equals(meta)) checkMeta(view, value);
+        if (key.length === meta.length && key.equals(meta)) checkMeta(view, value);
         else chunker.add({ key: keyWithoutState(key), value });
         if (chunker.hasFullChunk) yield* chunker.takeChunks(false);
       }

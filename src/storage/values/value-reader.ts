@@ -24,6 +24,7 @@ const STEP_ROWS = { min: 256, max: 1024 };
 const FILE_BYTES_LIMIT = 2 ** 32;
 
 type Row = EngineRow;
+type Pointers = readonly (ValuePointer | undefined)[];
 type Values = (Buffer | undefined)[];
 
 /** The values that one request needs from one block, and where the request expects each. */
@@ -43,7 +44,8 @@ export class ValueReader {
       const { removals } = this.files;
       const stored = await this.tree.getMany(keys);
       if (!stored.some((value) => value !== undefined && isMarked(value))) return stored;
-      const values = await this.resolve(keys, stored, removals, options);
+      const pointers = keys.map((key, at) => this.pointerOf(key, stored[at]));
+      const values = await this.resolve(keys, stored, pointers, removals, options);
       if (values !== undefined) return values;
     }
   }
@@ -74,10 +76,11 @@ export class ValueReader {
       if (range.headsOnly === true)
         return all.map(([key, value]) => [key, layout.isSeparable(key) ? inlinePart(value) : value]);
       const needed = range.headsOnly ? all.map((row) => this.withoutUnneededPointer(row)) : all;
-      const rows = needed.slice(0, this.rowsPerStep(needed));
-      const keys = rows.map(([key]) => key);
-      const stored = rows.map(([, value]) => value);
-      const values = await this.resolve(keys, stored, removals);
+      const pointers = needed.map((row) => this.pointerOf(row[0], row[1]));
+      const rows = needed.slice(0, this.rowsPerStep(needed, pointers));
+      const keys = rows.map((row) => row[0]);
+      const stored = rows.map((row) => row[1]);
+      const values = await this.resolve(keys, stored, pointers, removals);
       if (values !== undefined)
         return rows.map((row, at): Row => (row.length > 2 ? row : [row[0], values[at]!]));
     }
@@ -86,7 +89,7 @@ export class ValueReader {
   /** Replaces a pointer with the head of its value, if the scan needs no more. */
   private withoutUnneededPointer(row: Row): Row {
     const [key, value] = row;
-    const pointer = this.deps.layout.isSeparable(key) ? parsePointer(value) : undefined;
+    const pointer = this.pointerOf(key, value);
     if (pointer === undefined) return row;
     const head = inlinePart(value);
     return !isMarked(head) && this.deps.layout.isHeadEnoughToScan?.(head)
@@ -94,14 +97,14 @@ export class ValueReader {
       : row;
   }
 
-  private rowsPerStep(rows: readonly Row[]): number {
+  private pointerOf(key: Buffer, stored: Buffer | undefined): ValuePointer | undefined {
+    return this.deps.layout.isSeparable(key) ? parsePointer(stored) : undefined;
+  }
+
+  private rowsPerStep(rows: readonly Row[], pointers: Pointers): number {
     let [count, bytes] = [0, 0];
-    for (const [key, value] of rows) {
-      const pointer = this.deps.layout.isSeparable(key) ? parsePointer(value) : undefined;
-      bytes += pointer?.valueBytes ?? value.length;
-      count++;
-      if (bytes >= STEP_BYTES) break;
-    }
+    for (; count < rows.length && bytes < STEP_BYTES; count++)
+      bytes += pointers[count]?.valueBytes ?? rows[count]![1].length;
     this.stepRows = Math.max(
       STEP_ROWS.min,
       Math.min(STEP_ROWS.max, Math.ceil((count * STEP_BYTES) / (bytes + 1))),
@@ -116,15 +119,17 @@ export class ValueReader {
   private async resolve(
     keys: readonly Buffer[],
     stored: Readonly<Values>,
+    pointers: Pointers,
     removals: number,
     options?: ReadOptions,
   ): Promise<Values | undefined> {
     const values = stored.slice();
     const reads = new Map<number, BlockRead>();
     const { layout } = this.deps;
-    for (const [at, value] of stored.entries()) {
+    for (let at = 0; at < stored.length; at++) {
+      const value = stored[at];
       if (value === undefined || !isMarked(value) || !layout.isSeparable(keys[at]!)) continue;
-      const pointer = parsePointer(value);
+      const pointer = pointers[at];
       if (pointer === undefined || isHeadEnough(layout, value, options)) {
         values[at] = inlinePart(value);
         continue;
