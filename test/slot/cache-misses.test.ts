@@ -1,6 +1,7 @@
 /** Tests the buffer pool's miss path: the key filter, the admission policy, batched loads and inline reads. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { nameOfRecordKey } from '../../src/slot/model/key-encoding.js';
 import { GroupHarness } from './group-harness.js';
 import { keyNames, POOL_KEYS, PoolHarness } from './pool-harness.js';
 
@@ -194,6 +195,24 @@ test('reads that miss their target stay inline on a slow CPU, but not on a fast 
     await harness.readInGroups(cold, 1);
     assert.equal(harness.stats.recordsLoadedInline - before === 100, readsPerCall === 0);
   }
+});
+
+test('the engine learns of uncached keys before they are read, unless recent entries needed none', async () => {
+  const harness = await PoolHarness.create(INLINE);
+  const cold = await harness.insertCold(20);
+  const hints: string[] = [];
+  Object.assign(harness.member.engine, {
+    prefetch: (key: Buffer) => hints.push(nameOfRecordKey(key)),
+  });
+  const write = (...lines: string[]) => harness.run('write', 'pipelined', lines);
+  await write(`set ${cold[0]} a`);
+  await write(`set ${cold[1]} a`, 'set new a');
+  assert.deepEqual(hints.splice(0), [cold[1]]);
+  await write('set other a');
+  await write(`set ${cold[2]} a`);
+  await harness.read(cold.slice(3, 4));
+  for (const name of [cold[3]!, cold[4]!, 'absent']) harness.member.slot.loader.expectRead(Buffer.from(name));
+  assert.deepEqual(hints, [cold[4]]);
 });
 
 test('a target of 0 disables inline reads', async () => {

@@ -82,6 +82,30 @@ test('inline reads stay correct while the thread collects garbage and reopens th
   assert.deepEqual(openFilesIn(join(directory, 'engine', '/')), []);
 });
 
+test('prefetched rows reflect every write that has resolved, and `getMany` sees no part of a write', async (context) => {
+  const { engine } = await open(context);
+  const rows = rowNumbers(200);
+  const keys = rows.map(rowKey);
+  await engine.write(putRows(rows), SYNCED);
+  await eventually('the file to be opened', () => engine.getNow!(keys[0]!) !== NOT_READY);
+  for (let version = 1; version <= 30; version++) {
+    const writing = engine.write(putRows(rows, version), SYNCED);
+    for (const key of keys) engine.prefetch!(key);
+    const during = await engine.getMany(keys);
+    const seen = during[0]!.equals(valueOfRow(0, version)) ? version : version - 1;
+    assert.deepEqual(
+      during,
+      rows.map((row) => valueOfRow(row, seen)),
+    );
+    await writing;
+    if (version % 2 === 0) for (const key of keys) engine.prefetch!(key);
+    assert.deepEqual(
+      Array.from(engine.getManyNow!(keys), (value) => Buffer.from(value!)),
+      rows.map((row) => valueOfRow(row, version)),
+    );
+  }
+});
+
 test('writes take effect in the order of the calls, although a large one takes longer to send', async (context) => {
   const { engine } = await open(context);
   await Promise.all([

@@ -3,6 +3,7 @@
  * and then serves the calls of the node's event loop.
  */
 
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Env } from '../../runtime/env.js';
@@ -19,6 +20,12 @@ import { inlinePolicy, openEngineStack } from './engine-stack.js';
 import { SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data.js';
 
 const { dataDir, options, valueLog, isSuspect } = workerData as StorageThreadData;
+
+/**
+ * A read through the thread pool takes three times the CPU time of a synchronous one, even from a disk. With few cores,
+ * waiting for a fast disk is therefore better than keeping it busy.
+ */
+const INLINE_READ_FACTOR = Math.max(1, 8 / availableParallelism());
 
 function openDatabase({ log }: Env, host: Host, readInline: InlinePolicy, suspect: boolean): Promise<Engine> {
   return openEngineDirectory(join(dataDir, 'engine'), {
@@ -48,7 +55,7 @@ inlineBufferGlobal();
 new EngineServer(parentPort!, async (host) => {
   const env = systemEnv(host.log);
   const files = { ...nodeFiles(dataDir), remove: host.removeFile };
-  const readInline = inlinePolicy(env, options);
+  const readInline = inlinePolicy(env, { inlineReadMicros: INLINE_READ_FACTOR * options.inlineReadMicros });
   let opens = 0;
   const tree = await openReopeningEngine({
     env,
@@ -57,5 +64,6 @@ new EngineServer(parentPort!, async (host) => {
     reopenFreeBytesMin: options.reopenFreeBytesMin,
   });
   const { listener, mayCreate } = host;
-  return openEngineStack(tree, { env, files, settings: valueLog, listener, mayCreate }, readInline);
+  const deps = { env, files, settings: valueLog, listener, mayCreate };
+  return { engine: await openEngineStack(tree, deps, readInline), readInline };
 });

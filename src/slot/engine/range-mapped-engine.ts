@@ -158,6 +158,10 @@ export class RangeMappedEngine implements ViewableEngine {
     return getManyNow(this.engine, keys.map(this.keyForRead), options);
   }
 
+  prefetch(key: Buffer, options?: ReadOptions): void {
+    this.engine.prefetch?.(this.keyForRead(key), options);
+  }
+
   getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
     return this.engine.getMany(this.mappingsByState.size === 0 ? keys : keys.map(this.keyForRead), options);
   }

@@ -21,6 +21,7 @@ import { argumentCountOf, ENTRY_HEADER_BYTES_MAX, encodeEntry, maxEncodedBytes }
 import { maxReceiptBytes, RECEIPT_BYTES_MAX, type Receipt } from '../model/receipts.js';
 import { internalBatch, type RequestBody } from '../model/request-body.js';
 import type { ClockEntryProposer } from '../state/expiry/active-expiry.js';
+import { INLINE_KEYS_MAX } from '../state/pool/inline-reads.js';
 import type { PendingWrite } from './pending-request.js';
 import type { SlotRequest } from './request.js';
 import type { RequestTracker } from './request-tracker.js';
@@ -177,6 +178,7 @@ export class Proposals<R> implements ClockEntryProposer {
       if (writes.length === 0) return true;
       this.requests.onAppended(result.index, result.term, writes);
       this.throttle.onProposed(result.index, this.batchSize);
+      if (this.slot.loader.expectsWrites) this.expectKeys(writes);
       return true;
     }
     if (result.reason === 'tooLarge') {
@@ -185,6 +187,22 @@ export class Proposals<R> implements ClockEntryProposer {
     }
     this.requests.requeueWrites(writes);
     return false;
+  }
+
+  /** Lets the engine read the entry's records while it is being committed. */
+  private expectKeys(writes: readonly PendingWrite<R>[]): void {
+    const { loader, stateMachine } = this.slot;
+    let count = 0;
+    for (const { request } of writes) {
+      if (request.body.kind === 'step') continue;
+      for (const argv of request.body.commands) {
+        const isBlind = stateMachine.isBlind?.(argv) === true;
+        for (const key of stateMachine.keys(argv)) {
+          if (++count > INLINE_KEYS_MAX) return;
+          loader.expectWrite(key, isBlind);
+        }
+      }
+    }
   }
 
   /**

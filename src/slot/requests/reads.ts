@@ -74,7 +74,7 @@ export class Reads<R> {
   /** Notes that a read of the key's value is about to run. */
   expect(key: Buffer): void {
     const { state, loader, isLeader } = this.slot;
-    if (isLeader && !state.isFullyCached) loader.expectedReads.add(key);
+    if (isLeader && !state.isFullyCached) loader.expectRead(key);
   }
 
   /**

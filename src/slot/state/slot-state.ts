@@ -384,6 +384,13 @@ export class SlotState {
     return count;
   }
 
+  /** Tells the engine that `loadNow` is about to be called for a key, unless it is cached or known not to exist. */
+  prefetch(name: string, isBlind: boolean): void {
+    if (this.cachedRecords.has(name) || this.cachedRecords.isKnownAbsent(name)) return;
+    const key = borrowRecordKey(this.stateId, name, this.order.isByRange);
+    this.engine.prefetch?.(key, { headOnly: this.mayOmitValue(isBlind) });
+  }
+
   /** A write that replaces or deletes a key needs no value, unless its size must be subtracted from `usage`. */
   private mayOmitValue(isBlind: boolean): boolean {
     return isBlind && this.usage === undefined;

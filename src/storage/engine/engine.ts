@@ -33,6 +33,8 @@ export interface Engine {
    * next one is requested, and no other read may run in between.
    */
   readonly getManyNow?: (keys: readonly Buffer[], options?: ReadOptions) => Iterable<Buffer | undefined>;
+  /** Hints that `getManyNow` is about to read this row. It never affects a result. The key may be reused after the call. */
+  readonly prefetch?: (key: Buffer, options?: ReadOptions) => void;
   /** Returns the values in the order of `keys`. */
   getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]>;
   /**

@@ -41,6 +41,20 @@ export function getManyNow(
   return values;
 }
 
+/** Like `getManyNow`, for one row. It leaves errors to the read that follows `NOT_READY`. */
+export function tryBorrowRow(
+  engine: Pick<Engine, 'getNow' | 'getManyNow'>,
+  key: Buffer,
+  options?: ReadOptions,
+): InlineRead {
+  try {
+    for (const value of getManyNow(engine, [key], options)) return value;
+  } catch {
+    // Same as a row that is not ready.
+  }
+  return NOT_READY;
+}
+
 /** Returns the smallest key that is greater than `key`. */
 export function keyAfter(key: Buffer): Buffer {
   return Buffer.concat([key, ZERO]);

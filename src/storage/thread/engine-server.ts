@@ -1,12 +1,22 @@
 /** The storage thread's side of a threaded engine: serves the host's calls with an ordinary engine. */
 import type { Log } from '../../runtime/env.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
-import { EMPTY_ENGINE_STATS, type Engine, type EngineStats } from '../engine/engine.js';
+import {
+  EMPTY_ENGINE_STATS,
+  type Engine,
+  type EngineStats,
+  NOT_READY,
+  type ReadOptions,
+} from '../engine/engine.js';
 import type { DatabaseOwner } from '../engine/level-engine.js';
 import { PackedBatch, Slabs } from '../engine/packed-batch.js';
 import { sortRows } from '../engine/row-sort.js';
+import { tryBorrowRow } from '../engine/rows.js';
+import type { InlinePolicy } from '../file-reader.js';
 import type { ValueLogOwner } from '../values/options.js';
 import { Channel, type Port } from './channel.js';
+import { PrefetchRing } from './prefetch-ring.js';
+import { PrefetchServer } from './prefetcher.js';
 import { decodeRange, type HostCalls, type Step, type ThreadCalls } from './protocol.js';
 
 /** A step ends once it has this many bytes. */
@@ -20,27 +30,35 @@ export interface Host extends Omit<ValueLogOwner, 'settings'> {
   removeFile(path: string): Promise<void>;
 }
 
+export interface OpenEngine {
+  readonly engine: Engine;
+  readonly readInline: InlinePolicy;
+}
+
 type Call<Name extends keyof ThreadCalls> = Parameters<ThreadCalls[Name]>[0];
 
 export class EngineServer implements ThreadCalls {
   private readonly channel: Channel<HostCalls>;
   private engine!: Engine;
+  private readInline!: InlinePolicy;
+  private prefetches!: PrefetchServer;
   /** The host's answer as of its latest call. */
   private mayCreate = false;
   private batch = new Slabs();
+  private writesInFlight = 0;
 
   constructor(
     port: Port,
-    private readonly openEngine: (host: Host) => Promise<Engine>,
+    private readonly openEngine: (host: Host) => Promise<OpenEngine>,
   ) {
     this.channel = new Channel(port, this);
   }
 
-  async open(): Promise<EngineStats> {
+  async open(ring: SharedArrayBuffer): Promise<EngineStats> {
     const { channel } = this;
     const logAt = (level: keyof Log) => (message: string, fields?: object) =>
       channel.notify('log', { level, message, fields });
-    this.engine = await this.openEngine({
+    const { engine, readInline } = await this.openEngine({
       log: { debug: logAt('debug'), info: logAt('info'), warn: logAt('warn'), error: logAt('error') },
       database: {
         open: (options) => channel.call('openDatabase', options),
@@ -55,13 +73,32 @@ export class EngineServer implements ThreadCalls {
       mayCreate: () => this.mayCreate,
       removeFile: (path) => channel.call('removeFile', path),
     });
+    this.engine = engine;
+    this.readInline = readInline;
+    this.prefetches = new PrefetchServer(new PrefetchRing(ring), engine);
     return this.stats();
+  }
+
+  prefetch(): void {
+    this.prefetches.run();
   }
 
   async getMany({ keys, options }: Call<'getMany'>): Promise<readonly Uint8Array[]> {
     const slabs = new Slabs();
-    for (const value of await this.engine.getMany(keys.map(fromLatin1), options)) slabs.addRow(NO_KEY, value);
+    const rowKeys = keys.map(fromLatin1);
+    // Separate reads see a single point in time only while nothing is being written.
+    if (this.writesInFlight > 0 || !rowKeys.every((key) => this.tryReadInline(key, options, slabs))) {
+      slabs.release();
+      for (const value of await this.engine.getMany(rowKeys, options)) slabs.addRow(NO_KEY, value);
+    }
     return lend(slabs);
+  }
+
+  private tryReadInline(key: Buffer, options: ReadOptions | undefined, slabs: Slabs): boolean {
+    const value = this.readInline(() => ({ row: tryBorrowRow(this.engine, key, options) }));
+    if (value === undefined || value.row === NOT_READY) return false;
+    slabs.addRow(NO_KEY, value.row);
+    return true;
   }
 
   /** Joins the engine's short steps, because each call costs the host an iteration of its event loop. */
@@ -104,10 +141,9 @@ export class EngineServer implements ThreadCalls {
     const { batch } = this;
     this.batch = new Slabs();
     this.mayCreate = mayCreate;
-    await this.engine.write(
-      options.isUnsorted ? sortRows(batch) : new PackedBatch(batch.contents()),
-      options,
-    );
+    const rows = options.isUnsorted ? sortRows(batch) : new PackedBatch(batch.contents());
+    this.writesInFlight++;
+    await this.engine.write(rows, options).finally(() => this.writesInFlight--);
     batch.release();
     return this.stats();
   }
@@ -126,6 +162,7 @@ export class EngineServer implements ThreadCalls {
   }
 
   close(): Promise<void> {
+    this.prefetches.close();
     return this.engine.close();
   }
 }

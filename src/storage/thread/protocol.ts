@@ -22,7 +22,10 @@ export interface Step {
 }
 
 export interface ThreadCalls {
-  open(): Promise<EngineStats>;
+  /** Takes the memory of a `PrefetchRing`. */
+  open(ring: SharedArrayBuffer): Promise<EngineStats>;
+  /** Says that keys have been queued in that ring. */
+  prefetch(): void;
   /** Returns the values under empty keys. A missing value is a deletion. */
   getMany(call: {
     readonly keys: readonly string[];

@@ -29,6 +29,7 @@ import { parseValueFileName, valueFilePath } from '../values/block.js';
 import { InlineReader } from '../values/inline-reader.js';
 import type { ValueLogDeps } from '../values/options.js';
 import { Channel } from './channel.js';
+import { Prefetcher } from './prefetcher.js';
 import { encodeRange, type HostCalls, type ThreadCalls } from './protocol.js';
 import { SharedDatabase } from './shared-database.js';
 
@@ -57,6 +58,7 @@ class ThreadedEngine implements Engine {
   private readonly database: SharedDatabase;
   private readonly valueFiles: FileReader;
   private readonly inline: InlineReader;
+  private readonly prefetcher: Prefetcher;
   /** Resolves when all earlier batches have been sent, so that writes keep their order. */
   private sent: Promise<unknown> = Promise.resolve();
   private readonly slab = Buffer.allocUnsafeSlow(SLAB_BYTES_MAX);
@@ -72,6 +74,7 @@ class ThreadedEngine implements Engine {
     this.database = new SharedDatabase(deps.path);
     this.valueFiles = new FileReader(deps.files, valueFilePath);
     this.inline = new InlineReader(deps.layout, this.database, this.valueFiles);
+    this.prefetcher = new Prefetcher(this.inline, () => this.channel.notify('prefetch'));
     this.channel = new Channel(thread, this.hostCalls());
     thread.on('error', (cause) => this.onThreadFailed(`failed: ${cause.stack ?? cause}`));
     thread.on('exit', (code) => this.onThreadFailed(`exited with code ${code}`));
@@ -79,7 +82,7 @@ class ThreadedEngine implements Engine {
 
   async open(): Promise<void> {
     try {
-      this.lastStats = await this.channel.call('open');
+      this.lastStats = await this.channel.call('open', this.prefetcher.ring.memory);
       this.isOpen = true;
     } catch (error) {
       await this.release();
@@ -96,7 +99,11 @@ class ThreadedEngine implements Engine {
   }
 
   getManyNow(keys: readonly Buffer[], options?: ReadOptions): Iterable<Buffer | undefined> {
-    return this.inline.getManyNow(keys, options);
+    return this.prefetcher.getManyNow(keys, options);
+  }
+
+  prefetch(key: Buffer, options?: ReadOptions): void {
+    this.prefetcher.add(key, options);
   }
 
   async getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
@@ -110,7 +117,7 @@ class ThreadedEngine implements Engine {
       this.channel.call('write', { options, mayCreate: this.deps.mayCreate() }),
     );
     this.sent = sending.catch(() => this.channel.notify('discardRows'));
-    this.lastStats = await written;
+    this.lastStats = await written.finally(() => this.prefetcher.discardAll());
   }
 
   private async sendRows(batch: EngineBatch): Promise<void> {

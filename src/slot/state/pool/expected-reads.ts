@@ -14,9 +14,12 @@ export class ExpectedReads {
   private taken = 0;
   private haveStarted = false;
 
-  add(key: Buffer): void {
+  /** Returns the key's name, unless it was ignored. */
+  add(key: Buffer): string | undefined {
     if (this.haveStarted) [this.names, this.taken, this.haveStarted] = [[], 0, false];
-    if (this.names.length < EXPECTED_KEYS_MAX && key.length <= KEY_BYTES_MAX) this.names.push(toKeyName(key));
+    if (this.names.length >= EXPECTED_KEYS_MAX || key.length > KEY_BYTES_MAX) return undefined;
+    this.names.push(toKeyName(key));
+    return this.names.at(-1);
   }
 
   onRead(): void {

@@ -41,6 +41,11 @@ export class InlineReads {
     return (this.settings.inlineReadMicros ?? 0) > 0;
   }
 
+  /** Like `begin`, as of its latest call. */
+  get wasAllowed(): boolean {
+    return this.isEnabled && this.debtMs < DEBT_MS_MAX;
+  }
+
   /** Returns the start time to pass to `end` if an inline read is allowed now. */
   begin(env: Pick<Env, 'monotonicMs'>): number | undefined {
     if (!this.isEnabled) return undefined;

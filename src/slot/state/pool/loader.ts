@@ -79,7 +79,7 @@ interface Fault {
 }
 
 export class Loader implements InlinePageLoader {
-  readonly expectedReads = new ExpectedReads();
+  private readonly expectedReads = new ExpectedReads();
   private readonly pins = new Pins();
   /** The command of each owner that has pinned pages. */
   private readonly commands = new ChurnMap<object, Restarts>();
@@ -94,6 +94,8 @@ export class Loader implements InlinePageLoader {
   private retryEvictionBelowPins = 0;
   private shrinking = false;
   private inlineLoads = 0;
+  /** True if a considerable share of the keys of the latest log entry had to be read. */
+  private hasEntryMissed = false;
   private isTrimDeferred = false;
   private readonly records: RecordLoads;
   private readonly recordHeads: RecordLoads;
@@ -184,6 +186,22 @@ export class Loader implements InlinePageLoader {
     return needs;
   }
 
+  /** Notes that a read of the key's value is about to run. */
+  expectRead(key: Buffer): void {
+    const name = this.expectedReads.add(key);
+    if (name !== undefined && this.deps.shared.pool.inlineReads.wasAllowed) this.state.prefetch(name, false);
+  }
+
+  /** True if it is worth calling `expectWrite`. In a bulk load it is not, because no key needs to be read. */
+  get expectsWrites(): boolean {
+    return this.hasEntryMissed && this.deps.shared.pool.inlineReads.wasAllowed;
+  }
+
+  /** Notes that a log entry with this key has been proposed. */
+  expectWrite(key: Buffer, isBlind: boolean): void {
+    this.state.prefetch(toKeyName(key), isBlind);
+  }
+
   /** Returns true if the record is cached, but may be dropped at the next opportunity and cause another fault. */
   private needsPin(name: string): boolean {
     const cached = this.state.cachedRecords.get(name);
@@ -206,6 +224,8 @@ export class Loader implements InlinePageLoader {
       else if (missing === undefined) missing = [name];
       else missing.push(name);
     }
+    if (owner !== undefined && keys.length > 0)
+      this.hasEntryMissed = 8 * (missing?.length ?? 0) > keys.length;
     if (missing === undefined) return undefined;
     const names = missing.length === 1 ? missing : [...new Set(missing)];
     const loaded = this.loadInline(names, headOnly, owner === undefined && !headOnly);
