@@ -8,7 +8,8 @@
  * The mark is a lower bound, so an outdated or missing one is harmless. It is therefore never synced, and no write
  * waits for it. The file is `u32 segment | u48 offset | u32 CRC32C`, and is overwritten in place.
  */
-import { constants, readFile, writeFile } from 'node:fs/promises';
+import { write } from 'node:fs';
+import { constants, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { type Env, pause } from '../../runtime/env.js';
@@ -57,12 +58,18 @@ export class SyncMarkFile implements SyncMark {
     await this.writing;
   }
 
+  /** The file stays open while positions keep arriving, because each system call is a trip through the thread pool. */
   private async write(): Promise<void> {
     while (this.unwritten !== undefined) {
-      const bytes = encodeMark(this.unwritten);
-      this.unwritten = undefined;
-      await writeFile(this.path, bytes, { flag: constants.O_WRONLY | constants.O_CREAT }).catch(() => {});
-      await pause(this.env, WRITE_INTERVAL_MS);
+      const file = await open(this.path, constants.O_WRONLY | constants.O_CREAT).catch(() => undefined);
+      do {
+        const bytes = encodeMark(this.unwritten);
+        this.unwritten = undefined;
+        if (file !== undefined)
+          await new Promise((resolve) => write(file.fd, bytes, 0, bytes.length, 0, resolve));
+        await pause(this.env, WRITE_INTERVAL_MS);
+      } while (file !== undefined && this.unwritten !== undefined);
+      await file?.close().catch(() => {});
     }
     this.writing = undefined;
   }
