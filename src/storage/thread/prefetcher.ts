@@ -12,7 +12,7 @@ import { CELLS, FREE, KEY_BYTES_MAX, PrefetchRing, QUEUED, READY, RUNNING } from
 
 type Reader = Pick<Engine, 'getNow' | 'getManyNow'>;
 
-/** Waking the thread costs about as much as a read, and takes as long as several. */
+/** Waking the thread costs the host about as much as two reads. */
 const WAKE_KEYS_MIN = 8;
 /** When the host catches up with the thread, it takes over this many keys. Otherwise both would keep reading the same one. */
 const STOLEN_KEYS = 3;

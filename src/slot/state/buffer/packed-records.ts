@@ -26,8 +26,8 @@ import { hashName } from '../pool/name-hash.js';
 import type { RowKind, RowTable } from './row-kinds.js';
 
 const ROW_OVERHEAD_BYTES = 32;
-/** A checkpoint holds another copy of each row while it hands it to the engine. */
-const COPIES = 2;
+/** During a checkpoint, a row is also in a message, in the storage thread's batch, and in a block of the value log. */
+const COPIES = 4;
 /** Sorting this many rows takes about ten milliseconds. */
 const SORT_STEP_ROWS = 16_384;
 const NO_CELLS = new Int32Array(0);
