@@ -210,6 +210,18 @@ const clone: Event = async (machines, order, count, random) => {
   }
 };
 
+/** The stall outlasts the keepalive timeout of the original's connections. */
+const cloneStalled: Event = async (machines, order) => {
+  const node = order[0]!;
+  const copy = await machines.snapshot(node, true);
+  machines.child(node).signal('SIGSTOP');
+  const exit = runTalus(...machines.args(node, copy, machines.newEndpoint(), order));
+  await setTimeout(12_000);
+  machines.child(node).signal('SIGCONT');
+  assert.match((await exit).stderr, /is already running at .* clone/);
+  await rm(copy, { recursive: true });
+};
+
 /** The last node keeps its disk. It is started last, so the others have time to elect a leader without it. */
 const rollBack: Event = async (machines, order, count, random) => {
   const victims = order.slice(0, Math.min(count, 2));
@@ -256,6 +268,7 @@ test('no write is lost when nodes are moved, cloned, rolled back and reinstalled
     [move, 3],
     [move, any()],
     [clone, any()],
+    [cloneStalled, 1],
     [rollBack, 1],
     [rollBack, 2],
     [reinstall, 1],

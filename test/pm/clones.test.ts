@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lostCommitsReason } from '../../src/cluster/lost-commits.js';
-import { CloneGuard, type NodeProbes, STALL_MAX_MS } from '../../src/pm/nodes/clones.js';
+import { CloneGuard, type NodeProbes } from '../../src/pm/nodes/clones.js';
+import { STALL_MAX_MS } from '../../src/rpc/transport/known-boots.js';
 import { address, type HarnessNode, PmHarness, registrationKey } from './pm-harness.js';
 
 test('a new boot or address is rejected only while another process of the same node responds', async () => {

@@ -9,19 +9,22 @@
  * later, and can still reject the node then.
  */
 import { FEATURE_LEVEL } from '../../cluster/features.js';
+import { canConnect } from '../../rpc/net/port-probe.js';
 import { checkRegistration } from '../../rpc/placement/startup-check.js';
 import type { NodeAddress } from '../../rpc/placement/topology-wire.js';
-import { hostPort, loadSecurityFromSettings } from '../../rpc/security/credentials.js';
+import { hostPort, loadSecurityFromSettings, type Security } from '../../rpc/security/credentials.js';
 import { exchangeAddresses } from '../../rpc/services/address-service.js';
-import { formatCloneRejection } from '../../rpc/transport/known-boots.js';
+import { formatCloneRejection, STALL_MAX_MS } from '../../rpc/transport/known-boots.js';
 import { rejectIfDirectoryLocked } from '../../runtime/directory-lock.js';
-import { silentLog } from '../../runtime/env.js';
+import { type Env, pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import type { NodeConfig } from '../config/config.js';
 import { type DataDirectoryInfo, type Identity, readDataDirectory } from '../identity/data-directory.js';
 import { REGISTRATION_FILE, readJson } from '../identity/json-files.js';
 import { readTopologyIfIntact } from '../topology/topology-file.js';
+
+const PROBE_MS = 500;
 
 export interface Ports {
   readonly resp: number;
@@ -89,7 +92,7 @@ export async function checkDataDirectory(
     security: loadSecurityFromSettings(config),
     env: systemEnv(silentLog),
   };
-  await rejectClone(config, identity, clientOptions);
+  await rejectClone(config, identity, address, clientOptions);
   const registrationKey = registration?.key ?? '';
   // Include the feature level, which is the newest cluster version that this release supports. Without it,
   // the whole cluster would fall back to level 1 until the node registers.
@@ -103,18 +106,29 @@ export async function checkDataDirectory(
 
 /**
  * Rejects if a node with this identity is already running at the address in the directory's stored topology.
- * This check does not need PM.
+ * This check does not need PM. It waits for a node that is stalled, because its peers would accept the clone in its place.
  */
 async function rejectClone(
   { dataDir, name }: NodeConfig,
   { clusterId, nodeId }: Identity,
-  clientOptions: Parameters<typeof exchangeAddresses>[1],
+  own: NodeAddress,
+  clientOptions: { readonly security: Security; readonly env: Env },
 ): Promise<void> {
   const topology = await readTopologyIfIntact(nodeFiles(dataDir));
   const recorded = topology?.nodes.find((node) => node.nodeId === nodeId);
   if (recorded === undefined) return;
   const address = hostPort(recorded.host, recorded.peerPort);
-  const running = await exchangeAddresses(address, clientOptions);
+  const { env } = clientOptions;
+  // A proxy may accept connections at the node's own address before the node listens.
+  const waitUntilMs = env.monotonicMs() + (address === hostPort(own.host, own.peerPort) ? 0 : STALL_MAX_MS);
+  const mayBeStalled = async (): Promise<boolean> =>
+    env.monotonicMs() < waitUntilMs &&
+    Promise.race([canConnect(recorded.host, recorded.peerPort), pause(env, PROBE_MS).then(() => false)]);
+  let running = await exchangeAddresses(address, clientOptions);
+  while (running === undefined && (await mayBeStalled())) {
+    await pause(env, PROBE_MS);
+    running = await exchangeAddresses(address, clientOptions);
+  }
   if (running?.clusterId === clusterId && running.nodeId === nodeId)
     throw new Error(`cannot use data-dir ${dataDir}: ${formatCloneRejection(nodeId, name, address)}`);
 }

@@ -15,7 +15,7 @@
 
 import { hostPort } from '../../rpc/security/credentials.js';
 import type { ExchangeResponse } from '../../rpc/services/address-service.js';
-import { formatCloneRejection } from '../../rpc/transport/known-boots.js';
+import { formatCloneRejection, STALL_MAX_MS } from '../../rpc/transport/known-boots.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
 import type { NodeRecord, State } from '../model.js';
@@ -23,8 +23,6 @@ import { type Registration, rejectStaleDataDirectory } from './registration.js';
 
 /** Shorter than the deadline of the `Register` call, so that the caller receives the verdict. */
 const NEW_ADDRESS_PROBE_MS = 4000;
-/** The limit exists because an unrelated program may have taken over the port. */
-export const STALL_MAX_MS = 30_000;
 
 export interface NodeProbes {
   /** Returns the identity of the node that responds at a peer address, if any. */

@@ -11,6 +11,12 @@
 import type { Boot } from '../../cluster/topology.js';
 import type { NodeId } from './transport.js';
 
+/**
+ * How long a node that has a new address waits while its old port is open, but does not answer. The limit exists because
+ * an unrelated program may have taken over that port.
+ */
+export const STALL_MAX_MS = 30_000;
+
 export class KnownBoots {
   private readonly latestBoots = new Map<NodeId, Boot>();
   private removed: ReadonlySet<NodeId> = new Set();
