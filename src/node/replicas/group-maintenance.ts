@@ -61,7 +61,8 @@ export class GroupMaintenance {
     });
     this.replicaGc = new ReplicaGc({ env, node, replicas, desired, leaders, forwarder });
     this.splitMergeScheduler = new SplitMergeScheduler({
-      ...{ env, replicas, engine: node.engine, checkpointer: node.checkpointer },
+      env,
+      replicas,
       topology: () => node.publishedTopology(),
       aliveMs,
       haveFollowersApplied: (slot) => node.checker.haveFollowersApplied(slot),

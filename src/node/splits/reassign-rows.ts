@@ -33,7 +33,7 @@ import { encodeSplitPointer, type StoredState } from '../../slot/checkpoint/stor
 import type { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
 import { internalKey, nodeKey } from '../../slot/model/key-encoding.js';
 import { encodeMergeTarget, INTERVAL, MERGE_TARGET } from '../../slot/model/range-records.js';
-import { loadResidentState } from '../../slot/state/pool/resident.js';
+import { loadResidentState, type ResidentState } from '../../slot/state/pool/resident.js';
 import type { StateMeta } from '../../slot/state/record-codec.js';
 import { u32 } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -76,9 +76,13 @@ export function applySplit(
       ];
     });
     if (halves === undefined) return false;
-    slot.splitMerge.completeHandover(halves.left, await loadResidentState(engine, leftId));
+    const [left, right] = slot.state.summariesOfHalves(interval.to);
+    slot.splitMerge.completeHandover(halves.left, { ...(await loadResidentState(engine, leftId)), ...left });
     if (rightReplica === undefined) return true;
-    await installState(engine, rightReplica, halves.right);
+    await installState(rightReplica, halves.right, {
+      ...(await loadResidentState(engine, rightId)),
+      ...right,
+    });
     // Pass on the slot time, which is the clock that drives key expiry. Otherwise the new slot's first leader
     // would use its own wall clock, and keys could expire early.
     const { sharedMs } = slot.clock;
@@ -93,11 +97,10 @@ export function applySplit(
  * next startup completes the installation.
  */
 async function installState(
-  engine: RangeMappedEngine,
   rightReplica: NodeSlot,
   { stateId, meta }: StoredState,
+  resident: ResidentState,
 ): Promise<void> {
-  const resident = await loadResidentState(engine, stateId);
   for (;;) {
     const { term } = rightReplica.status;
     const outcome = await rightReplica.installer.install({ term, stateId, meta, resident });

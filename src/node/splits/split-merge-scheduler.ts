@@ -7,15 +7,16 @@
  * An aborted attempt leaves no state in memory. This node or a later leader retries it.
  */
 import type { Cut, Merge } from '../../cluster/topology.js';
-import { every, type Timer } from '../../runtime/env.js';
+import { type Env, every, type Timer } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { LeadershipGuard } from './leadership-guard.js';
 import { canMerge, isMerged, runMerge } from './merges.js';
 import { nextVoterNode } from './split-merge-applier.js';
-import { canSplit, isSplit, runSplit, type SplitDeps } from './splits.js';
+import { canSplit, isSplit, runSplit } from './splits.js';
 
-export interface SplitMergeSchedulerDeps extends SplitDeps {
+export interface SplitMergeSchedulerDeps {
+  readonly env: Env;
   readonly replicas: { get(groupId: number): NodeSlot | undefined };
   topology(): Pick<TopologyView, 'changingGroupIds' | 'plannedSplit' | 'plannedMerge'>;
   /** A member counts as live if it has replied within this time. */
@@ -67,7 +68,7 @@ export class SplitMergeScheduler {
   private advanceSplit(slot: NodeSlot, plannedSplit: Cut): void {
     if (!canSplit(slot, plannedSplit)) return;
     const isDone = (): boolean => isSplit(slot, plannedSplit);
-    this.run('split', [slot], isDone, (leading) => runSplit(this.deps, slot, plannedSplit, leading));
+    this.run('split', [slot], isDone, (leading) => runSplit(this.deps.env, slot, plannedSplit, leading));
   }
 
   private advanceMerge(slot: NodeSlot, plannedMerge: Merge): void {

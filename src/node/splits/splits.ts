@@ -4,9 +4,8 @@
  * with the id `sisterId`. `at` is a position, which is a hash slot number or, in a table ordered by key name,
  * a name.
  *
- * 1. The keys that will move are counted while the slot keeps serving requests. A large value is stored in
- *    pages, which stay at the old position when its key is renamed. Pages that are on the other side of the
- *    split key are copied to their key's side.
+ * 1. The keys are counted, unless the slot has a census of them (`slot/state/key-census.ts`). The pages of renamed
+ *    keys that are on the other side of the split key are copied to their key's side.
  * 2. The slot makes new cross-slot transactions wait, and the transactions that hold locks finish.
  * 3. New writes wait, without being logged, until all logged entries are applied. Then the split is logged.
  *    Each replica reassigns the stored data (`node/splits/reassign-rows.ts`), and the waiting requests are
@@ -17,22 +16,15 @@
  */
 import type { Cut } from '../../cluster/topology.js';
 import type { Env } from '../../runtime/env.js';
-import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
+import { debtForShare } from '../../runtime/jobs/job.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
-import { fromKeyName } from '../../slot/model/key-encoding.js';
-import { isBefore, type Position } from '../../slot/model/position.js';
+import { fromKeyName, recordRangeStart } from '../../slot/model/key-encoding.js';
+import { isBefore } from '../../slot/model/position.js';
 import { nodeIdOf, toMemberId } from '../../slot/model/replica-descriptor.js';
 import { internalBatch } from '../../slot/model/request-body.js';
-import { SplitKeyCounter } from '../../slot/state/split-key-count.js';
-import type { ViewableEngine } from '../../storage/engine/read-view.js';
+import { KeyCensus } from '../../slot/state/key-census.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { LeadershipGuard } from './leadership-guard.js';
-
-export interface SplitDeps {
-  readonly env: Env;
-  readonly engine: ViewableEngine;
-  readonly checkpointer: Checkpointer;
-}
 
 /** How long to wait for cross-slot transactions to release their locks before the attempt is aborted. */
 export const LOCK_WAIT_MS_MAX = 2000;
@@ -42,6 +34,9 @@ export const WRITE_HOLD_MS_MAX = 1000;
 const RELOCATE_BATCH_KEYS = 16;
 /** A slot is often split because it is overloaded. */
 const SPLIT_JOB = { kind: 'split', urgentAfterMs: 10_000 } as const;
+/** At this pace, a slot grows by at most a third while its keys are being counted. */
+const SCANNED_KEYS_PER_NEW_KEY = 4;
+const SCAN_DEBT = debtForShare(1);
 /** Timeout for a proposed split or merge command to be applied. */
 export const APPLY_WAIT_MS_MAX = 30_000;
 
@@ -68,102 +63,63 @@ export function canSplit({ state }: NodeSlot, { at }: Cut): boolean {
  * or not it succeeds.
  */
 export async function runSplit(
-  deps: SplitDeps,
+  env: Env,
   slot: NodeSlot,
   plannedSplit: Cut,
   leading: LeadershipGuard,
 ): Promise<void> {
   const { splitMerge, admission, state } = slot;
-  const keyCounter = await countMovingKeys(deps, slot, plannedSplit.at, leading);
-  if (keyCounter === undefined) return;
+  state.census ??= new KeyCensus(recordRangeStart(state.stateId, 0));
+  const { census } = state;
+  const isCurrent = (): boolean => leading.isValid && state.census === census;
+  census.setSplitKey(plannedSplit.at);
   try {
-    if (!(await relocatePages(deps.env, slot, keyCounter, leading))) return;
+    if (!census.isComplete) await completeCensus(env, slot, census, isCurrent);
+    if (!census.isComplete || !(await relocatePages(env, slot, census, isCurrent))) return;
     admission.lockQueue.close();
     if (!(await leading.waitUntil(() => state.locks.isEmpty, LOCK_WAIT_MS_MAX))) return;
     splitMerge.pauseWrites();
-    const isReady = (): boolean =>
-      splitMerge.isStable && state.locks.isEmpty && keyCounter.misplaced.size === 0;
+    const isReady = (): boolean => splitMerge.isStable && state.locks.isEmpty && census.misplaced.size === 0;
     if (
       !(await leading.waitUntil(isReady, WRITE_HOLD_MS_MAX)) ||
-      keyCounter.isCanceled ||
+      !isCurrent() ||
       !canSplit(slot, plannedSplit)
     )
       return;
-    if (!splitMerge.propose(createSplitCommand(slot, plannedSplit, keyCounter.keys))) return;
+    if (!splitMerge.propose(createSplitCommand(slot, plannedSplit, census.movingKeys))) return;
     await leading.waitUntil(
       () => isSplit(slot, plannedSplit) && state.ownership.newSlot === undefined,
       APPLY_WAIT_MS_MAX,
     );
   } finally {
-    keyCounter.cancel();
-    state.ownership.splitKeyCounter = undefined;
+    census.setSplitKey(undefined);
+    if (state.options.isByRange || state.census?.isOversized) state.census = undefined;
     admission.lockQueue.reopen();
     splitMerge.resumeWrites();
   }
 }
 
-/**
- * Counts the keys that the split will move. The count starts at a checkpoint, when the engine matches the
- * state, and then tracks every later change.
- */
-async function countMovingKeys(
-  { env, engine, checkpointer }: SplitDeps,
+async function completeCensus(
+  env: Env,
   slot: NodeSlot,
-  at: Position,
-  leading: LeadershipGuard,
-): Promise<SplitKeyCounter | undefined> {
-  const keyCounter = new SplitKeyCounter(at);
-  const { ownership } = slot.state;
-  const undo = await checkpointer.reserveUndoSpace();
-  await checkpointer.exclusive(async () => {
-    await checkpointCurrentState(checkpointer, slot, leading, () => {
-      ownership.splitKeyCounter = keyCounter;
-    });
-    if (ownership.splitKeyCounter === keyCounter) keyCounter.open(engine, slot.state.stateId, undo);
-    else undo.release();
-  });
-  if (ownership.splitKeyCounter !== keyCounter) return undefined;
+  census: KeyCensus,
+  isCurrent: () => boolean,
+): Promise<void> {
+  const { state } = slot;
+  const keysBefore = state.keys;
+  let scannedKeys = 0;
   const job = env.jobs.open({
     ...SPLIT_JOB,
-    debt: keyCounter.debt,
     subject: `group ${slot.descriptor.groupId}`,
+    debt: () => (scannedKeys < SCANNED_KEYS_PER_NEW_KEY * (state.keys - keysBefore) ? SCAN_DEBT : 0),
   });
-  job.total = slot.state.keys;
-  const isComplete = await keyCounter.run(job).catch(slot.unreadable.onReadFailed);
-  return isComplete ? keyCounter : undefined;
-}
-
-/**
- * Calls `onFrozen` at the moment that the checkpoint captures, or not at all. Only committed changes can be written, and a
- * busy leader in asynchronous mode always has others. It first writes what it can, and then holds writes for one commit.
- */
-async function checkpointCurrentState(
-  checkpointer: Checkpointer,
-  slot: NodeSlot,
-  leading: LeadershipGuard,
-  onFrozen: () => void,
-): Promise<void> {
-  const { splitMerge, applier } = slot;
-  const tryNow = async (): Promise<boolean> => {
-    let isFrozen = false;
-    await checkpointer.checkpointSlotNow(slot, splitMerge, () => {
-      isFrozen = true;
-      onFrozen();
-      splitMerge.resumeWrites();
-      return [];
-    });
-    return isFrozen;
+  const scan = async (): Promise<void> => {
+    for (; isCurrent() && !census.isComplete; await job.yield()) {
+      scannedKeys += await census.scanStep(state);
+      job.progress(census.keys, state.keys);
+    }
   };
-  if (await tryNow()) return;
-  const { index } = applier;
-  if (!(await leading.waitUntil(() => applier.settledIndex >= index, WRITE_HOLD_MS_MAX)) || (await tryNow()))
-    return;
-  splitMerge.pauseWrites();
-  try {
-    if (await leading.waitUntil(() => splitMerge.isStable, WRITE_HOLD_MS_MAX)) await tryNow();
-  } finally {
-    splitMerge.resumeWrites();
-  }
+  await job.run(scan).catch(slot.unreadable.onReadFailed);
 }
 
 /**
@@ -173,17 +129,17 @@ async function checkpointCurrentState(
 async function relocatePages(
   env: Env,
   slot: NodeSlot,
-  { misplaced }: SplitKeyCounter,
-  leading: LeadershipGuard,
+  { misplaced }: KeyCensus,
+  isCurrent: () => boolean,
 ): Promise<boolean> {
-  while (misplaced.size > 0 && leading.isValid) {
+  while (misplaced.size > 0 && isCurrent()) {
     const keys = [...misplaced].slice(0, RELOCATE_BATCH_KEYS).map(fromKeyName);
     const isReadable = await slot.unreadable
       .requireReadable(keys)
       .then(() => true, slot.unreadable.onReadFailed);
     if (!isReadable || !(await executeCommand(env, slot, { kind: 'copyPages', keys }))) return false;
   }
-  return leading.isValid;
+  return isCurrent();
 }
 
 function executeCommand(env: Env, slot: NodeSlot, command: InternalCommand): Promise<boolean> {

@@ -26,7 +26,6 @@ import {
   NEW_SLOT,
   type NewSlot,
 } from '../model/range-records.js';
-import type { SplitKeyCounter } from './split-key-count.js';
 
 const RECORD_NAMES = [
   INTERVAL,
@@ -56,8 +55,6 @@ export class KeyOwnership {
   expectedSource: number | undefined;
   /** The group that has taken over this slot's keys in a merge, or is about to. */
   mergeTarget: MergeTarget | undefined;
-  /** Set on the leader while it counts the keys that a split would move. */
-  splitKeyCounter: SplitKeyCounter | undefined;
   /**
    * The offset for numbering *generations*, the ids under which the pages of large values are stored. A
    * generation is derived from the log index plus this offset, so that it cannot collide with those of a

@@ -23,6 +23,7 @@ import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { borrowRecordKey, recordKeyOfName, toKeyName } from '../model/key-encoding.js';
 import type { Interval } from '../model/position.js';
+import { isByName, type Position } from '../model/position.js';
 import type { KeyRecord } from '../model/txn.js';
 import { BODY_LIMITS, type BodyLimits, lastPageOf } from '../model/value-body.js';
 import { KeyLocks } from '../txn/key-locks.js';
@@ -35,11 +36,13 @@ import {
 } from './expiry/expiry-window.js';
 import { LongestLivedKey } from './expiry/longest-lived-key.js';
 import { PostingWriter } from './index/posting-writer.js';
+import { KeyCensus } from './key-census.js';
 import { KeyOwnership } from './key-ownership.js';
 import {
   type CachedRecord,
   nextExpiryOf,
   pagedValueOf,
+  setHashes,
   TEXT_BYTES_MAX,
   toCompactRecord,
 } from './pool/cached-record.js';
@@ -47,7 +50,12 @@ import { type PageId, PagePool, type PinSet } from './pool/page-pool.js';
 import type { EvictionResult } from './pool/pool-stats.js';
 import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
-import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
+import {
+  emptyResidentState,
+  type KeySummaries,
+  loadResidentState,
+  type ResidentState,
+} from './pool/resident.js';
 import type { InlinePageLoader } from './pool/restarts.js';
 import {
   borrowEncodedRecord,
@@ -104,6 +112,7 @@ export class SlotState {
   internal: InternalRecords;
   /** Number of keys in the slot, whether or not they are cached. */
   keys: number;
+  census: KeyCensus | undefined;
   /** Number of records that the eviction hand has passed since it last evicted one. */
   private scannedSinceEviction = 0;
   readonly options: StateOptions;
@@ -130,6 +139,7 @@ export class SlotState {
     ({ expiry: this.expiry, internal: this.internal } = emptyResidentState(expiryWindowSize));
     this.cachedRecords = new RecordCache(existing === undefined || existing.keys === 0);
     this.keys = existing?.keys ?? 0;
+    this.resetCensus(this.keys === 0);
   }
 
   /** The interval of keys that this state owns. It is empty once the slot has been merged into another. */
@@ -186,6 +196,19 @@ export class SlotState {
     this.usage = undefined;
     this.keys = keys;
     this.setResident(resident);
+    if (keys === 0) return;
+    this.cachedRecords.setFilter(resident.filter);
+    if (resident.census?.keys === keys) this.census = resident.census;
+  }
+
+  /** Must be called after the last change that precedes the split. */
+  summariesOfHalves(splitKey: Position): readonly [left: KeySummaries, right: KeySummaries] {
+    const filter = this.cachedRecords.filterOfAllKeys();
+    const [left, right] = this.census?.isComplete && !isByName(splitKey) ? this.census.divide(splitKey) : [];
+    return [
+      { filter, census: left },
+      { filter, census: right },
+    ];
   }
 
   /**
@@ -281,7 +304,8 @@ export class SlotState {
     }
     this.buffer.moveExpiry(cached.name, nextExpiryOf(previous?.record), dueMs);
     if (this.scanIndex.bytes > 0) this.scanIndex.onKeyChanged(cached, previous);
-    this.ownership.splitKeyCounter?.onKeyChanged(previous, cached);
+    this.census?.onKeyChanged(previous, cached);
+    if (this.census?.isOversized) this.census = undefined;
     this.usage?.onKeyChanged(previous, cached);
     if (record === undefined) this.accesses?.onDeleted(name);
     else this.accesses?.onWritten(name, previous?.record === undefined);
@@ -297,6 +321,7 @@ export class SlotState {
     if (!cachedRecords.admits(name, previous)) {
       const uncached = order.createRecord(name, record, previous);
       const key = borrowRecordKey(this.stateId, name, order.isByRange);
+      setHashes(uncached, key);
       buffer.active.packed.add(name, key, record && borrowEncodedRecord(record));
       cachedRecords.onBypassed(uncached, previous);
       return uncached;
@@ -464,8 +489,12 @@ export class SlotState {
     this.locks.reload(internal);
   }
 
+  private resetCensus(isEmptyState: boolean): void {
+    this.census = isEmptyState && !this.options.isByRange ? new KeyCensus() : undefined;
+  }
+
   private clearCaches(isEmptyState: boolean): void {
-    this.ownership.splitKeyCounter?.cancel();
+    this.resetCensus(isEmptyState);
     this.cachedRecords.reset(isEmptyState);
     this.scanIndex.clear();
     this.pages.clear();

@@ -102,7 +102,7 @@ export class PackedRecords implements RowTable<number> {
   add(name: string, key: Buffer, value: Buffer | undefined): void {
     const { addresses, kind } = this;
     if (4 * addresses.length >= this.cells.length) this.grow();
-    const hash = hashName(name)[0]!;
+    const hash = hashName(name);
     const cell = this.cellOf(name, hash);
     const replaced = this.addressIn(cell);
     invariant(replaced === undefined || kind.isDeleted(replaced), 'a key was packed twice into one layer');
@@ -115,7 +115,7 @@ export class PackedRecords implements RowTable<number> {
   /** Returns the address of the key's row. */
   find(name: string): number | undefined {
     invariant(this.original === undefined, 'a copy of the packed records was searched by name');
-    return this.size === 0 ? undefined : this.addressIn(this.cellOf(name, hashName(name)[0]!));
+    return this.size === 0 ? undefined : this.addressIn(this.cellOf(name, hashName(name)));
   }
 
   /** Returns a copy of the row's value, which outlives the table. */

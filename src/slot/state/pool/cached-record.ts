@@ -182,6 +182,12 @@ export function hashSlotOf(cached: CachedRecord): number {
   return cached.hash14;
 }
 
+/** Takes the key's hashes from its engine key. */
+export function setHashes(cached: CachedRecord, row: Buffer): void {
+  cached.hash14 = (row[4]! << 8) | row[5]!;
+  cached.hash32 = (row[6]! << 24) | (row[7]! << 16) | (row[8]! << 8) | row[9]!;
+}
+
 export function hashesOfRecord(cached: CachedRecord): KeyHashes {
   return { hash14: hashSlotOf(cached), hash32: cached.hash32 >>> 0 };
 }

@@ -6,7 +6,7 @@
  *
  * Recent misses are remembered as fingerprints in a table of fixed size, in which new ones overwrite old ones.
  */
-import { hashName } from './name-hash.js';
+import { hashName, mix } from './name-hash.js';
 
 /** The table has one entry for each this many bytes of the pool, which is about one for each cached key. */
 const POOL_BYTES_PER_ENTRY = 1024;
@@ -18,9 +18,9 @@ export class Doorkeeper {
   /** Records a miss, and returns true if the same key has missed recently. */
   isRepeatedMiss(name: string, poolBytes: number): boolean {
     this.fingerprints ??= new Int16Array(Math.max(ENTRIES_MIN, Math.floor(poolBytes / POOL_BYTES_PER_ENTRY)));
-    const hashes = hashName(name);
-    const at = (hashes[0]! >>> 1) % this.fingerprints.length;
-    const fingerprint = (hashes[1]! >> 16) | 1;
+    const hash = hashName(name);
+    const at = (hash >>> 1) % this.fingerprints.length;
+    const fingerprint = (mix(hash) >> 16) | 1;
     const isRepeated = this.fingerprints[at] === fingerprint;
     this.fingerprints[at] = fingerprint;
     return isRepeated;

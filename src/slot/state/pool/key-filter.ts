@@ -3,9 +3,9 @@
  * the filter does not exist, so inserting a new key needs no read from the storage engine.
  *
  * The filter grows by adding stages, each larger than the last (a scalable Bloom filter). A key sets eight bits
- * within one 32-byte block of a stage, so a lookup costs one cache miss per stage.
+ * within one 32-byte block of a stage, so a lookup costs one cache miss per stage. Keys are given by their `hashName`.
  */
-import { hashName, mix } from './name-hash.js';
+import { mix } from './name-hash.js';
 
 const BLOCK_WORDS = 8;
 const BLOCK_BYTES = 4 * BLOCK_WORDS;
@@ -22,6 +22,8 @@ export class KeyFilter {
   private room = 0;
   private isOverfilled = false;
   bytes = 0;
+  /** The halves of a split slot keep sharing its filter, because the keys of one are only false positives to the other. */
+  readonly users = new Set<{ readonly policy: { readonly filterBytesMax: number } }>();
 
   /** Returns a filter with room for at least 1.5 times these keys, or undefined if it would exceed `bytesMax`. */
   static forKeys(keys: number, bytesMax: number): KeyFilter | undefined {
@@ -31,30 +33,29 @@ export class KeyFilter {
     return filter;
   }
 
+  get isFull(): boolean {
+    return this.room === 0;
+  }
+
   /** Returns false, without adding the key, if the filter would have to grow beyond `bytesMax`. `isNew` saves a lookup. */
-  add(name: string, bytesMax: number, isNew = false): boolean {
-    const hashes = hashName(name);
-    if (!isNew && this.contains(hashes)) return true;
-    if (this.room === 0 && !this.grow(bytesMax)) return false;
+  add(hash: number, bytesMax: number, isNew = false): boolean {
+    if (!isNew && this.mayContain(hash)) return true;
+    if (this.isFull && !this.grow(bytesMax)) return false;
     this.room--;
-    const stage = this.stages.at(-1)!;
-    const block = blockOf(stage, hashes[0]!);
-    setBits(stage, block, hashes[1]!);
-    setBits(stage, block + BLOCK_WORDS / 2, mix(hashes[1]!));
+    const stage = this.stages[this.stages.length - 1]!;
+    const block = blockOf(stage, hash);
+    setBits(stage, block, mix(hash));
+    setBits(stage, block + BLOCK_WORDS / 2, mix(mix(hash)));
     return true;
   }
 
-  mayContain(name: string): boolean {
-    return this.stages.length > 0 && this.contains(hashName(name));
-  }
-
-  private contains(hashes: Int32Array): boolean {
+  mayContain(hash: number): boolean {
     const { stages } = this;
-    const position = hashes[0]!;
-    const bits = hashes[1]!;
-    for (let at = 0; at < stages.length; at++) {
+    const bits = mix(hash);
+    // The last stages have most of the keys.
+    for (let at = stages.length - 1; at >= 0; at--) {
       const stage = stages[at]!;
-      const block = blockOf(stage, position);
+      const block = blockOf(stage, hash);
       // Half a block nearly always decides. The branch is thus predictable, and the CPU fetches all blocks at once.
       if (hasBits(stage, block, bits) && hasBits(stage, block + BLOCK_WORDS / 2, mix(bits))) return true;
     }

@@ -1,19 +1,18 @@
-/** The hashes by which the buffer pool finds and remembers key names. They are never stored or sent. */
+/** The hash by which the buffer pool finds and remembers key names. It is never stored or sent. */
 
-const HASHES = new Int32Array(2);
+/** A command usually looks up the same name several times in a row. */
+const latest = { name: undefined as string | undefined, hash: 0 };
 let seed = 0;
-/** The name whose hashes `HASHES` holds. A command usually looks up the same name several times in a row. */
-let lastName: string | undefined;
 
 /** Keeps clients from choosing names that collide. Must be called before any slot exists. */
 export function seedNameHashes(value: number): void {
   seed = value | 0;
-  lastName = undefined;
+  latest.name = undefined;
 }
 
-/** Returns two independent hashes of a key name, in an array that the next call overwrites. */
-export function hashName(name: string): Int32Array {
-  if (name === lastName) return HASHES;
+/** Returns a 32-bit integer other than 0. */
+export function hashName(name: string): number {
+  if (name === latest.name) return latest.hash;
   let first = 0x811c9dc5 ^ seed;
   let second = name.length ^ seed;
   for (let at = 0; at < name.length; at++) {
@@ -21,10 +20,9 @@ export function hashName(name: string): Int32Array {
     first = Math.imul(first ^ byte, 0x01000193);
     second = Math.imul(second + byte, 0x2c1b3c6d) ^ (second >>> 15);
   }
-  HASHES[0] = mix(first);
-  HASHES[1] = mix(second);
-  lastName = name.length <= REMEMBERED_LENGTH_MAX ? name : undefined;
-  return HASHES;
+  latest.hash = mix(first) ^ mix(second) || 1;
+  latest.name = name.length <= REMEMBERED_LENGTH_MAX ? name : undefined;
+  return latest.hash;
 }
 
 const REMEMBERED_LENGTH_MAX = 1024;

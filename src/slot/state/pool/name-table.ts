@@ -9,11 +9,6 @@ const EMPTY = 0;
 /** A large odd stride visits every position. Removing neighbors in turn would leave the rest of the table too dense. */
 const HAND_STRIDE = 0x3779b1;
 
-function hashOf(name: string): number {
-  const hashes = hashName(name);
-  return hashes[0]! ^ hashes[1]! || 1;
-}
-
 export class NameTable<Item extends { readonly name: string }> {
   /** The capacity is a power of two. At most half, and at least a sixteenth of it is in use. */
   private hashes = new Int32Array(CAPACITY_MIN);
@@ -22,13 +17,13 @@ export class NameTable<Item extends { readonly name: string }> {
   size = 0;
 
   get(name: string): Item | undefined {
-    const at = this.find(name, hashOf(name));
+    const at = this.find(name, hashName(name));
     return this.hashes[at] === EMPTY ? undefined : this.items[at];
   }
 
   /** Adds an item, or replaces the one with the same name. */
   set(item: Item): void {
-    const hash = hashOf(item.name);
+    const hash = hashName(item.name);
     const at = this.find(item.name, hash);
     if (this.hashes[at] === EMPTY) this.size++;
     this.hashes[at] = hash;
@@ -39,7 +34,7 @@ export class NameTable<Item extends { readonly name: string }> {
   delete(name: string): void {
     const { hashes, items } = this;
     const mask = hashes.length - 1;
-    let gap = this.find(name, hashOf(name));
+    let gap = this.find(name, hashName(name));
     if (hashes[gap] === EMPTY) return;
     // Move back the items that the gap would cut off from their first position.
     for (let at = (gap + 1) & mask; hashes[at] !== EMPTY; at = (at + 1) & mask) {
@@ -63,6 +58,13 @@ export class NameTable<Item extends { readonly name: string }> {
 
   *values(): Generator<Item> {
     for (const item of this.items) if (item !== undefined) yield item;
+  }
+
+  /** Returns true if `test` does so for the hashes of all names. */
+  everyHash(test: (hash: number) => boolean): boolean {
+    const { hashes } = this;
+    for (let at = 0; at < hashes.length; at++) if (hashes[at] !== EMPTY && !test(hashes[at]!)) return false;
+    return true;
   }
 
   /** Returns the position of the name, or else the one at which it would be added. */

@@ -6,11 +6,14 @@
  *
  * Invariant: while there is a `filter`, it contains every existing key that is not cached. It also matches every
  * transient record, which would not have been loaded otherwise. A state that starts empty has a filter, until it
- * outgrows its share of the pool. Any other state gets one from `slot/state/pool/filter-builder.ts`.
+ * outgrows its share of the pool. A split passes it on. Any other state gets one from
+ * `slot/state/pool/filter-builder.ts`.
  */
 
+import { sumOf } from '../../../util/lists.js';
 import { type CachedRecord, cachedBytes } from './cached-record.js';
 import { KeyFilter } from './key-filter.js';
+import { hashName } from './name-hash.js';
 import { NameTable } from './name-table.js';
 
 /** The decisions that depend on the rest of the node's buffer pool. */
@@ -23,11 +26,13 @@ export interface CachePolicy {
 const ADMIT_ALL: CachePolicy = { admits: () => true, filterBytesMax: 0 };
 /** Transient records are dropped in groups of at least this size. */
 const TRANSIENT_GROUP = 64;
+/** Adding more keys to the filter at once would block the event loop for too long. */
+const HANDED_OVER_KEYS_MAX = 2_000_000;
 
 export class RecordCache {
   policy = ADMIT_ALL;
   private records = new NameTable<CachedRecord>();
-  private readonly bypassed: string[] = [];
+  private readonly bypassed: number[] = [];
   private transients: CachedRecord[] = [];
   private dropTransientsAt = TRANSIENT_GROUP;
   private filter: KeyFilter | undefined;
@@ -43,7 +48,12 @@ export class RecordCache {
   }
 
   get bytes(): number {
-    return this.recordBytes + ((this.filter ?? this.nextFilter)?.bytes ?? 0);
+    return this.recordBytes + this.filterBytes;
+  }
+
+  private get filterBytes(): number {
+    const { filter } = this;
+    return filter === undefined ? (this.nextFilter?.bytes ?? 0) : Math.ceil(filter.bytes / filter.users.size);
   }
 
   get size(): number {
@@ -69,7 +79,7 @@ export class RecordCache {
 
   /** For a key that is not cached, returns true if it is known not to exist. */
   isKnownAbsent(name: string): boolean {
-    return this.filter !== undefined && !this.filter.mayContain(name);
+    return this.filter !== undefined && !this.filter.mayContain(hashName(name));
   }
 
   /** Returns true if a new version of the key should stay cached. `previous` is its cached version. */
@@ -109,7 +119,7 @@ export class RecordCache {
   /** Called when a key has been written without being cached. `endWrites` must follow before it is looked up. */
   onBypassed({ name, record }: CachedRecord, previous: CachedRecord | undefined): void {
     if (previous !== undefined) this.remove(previous);
-    else if (record !== undefined && this.filter !== undefined) this.bypassed.push(name);
+    else if (record !== undefined && this.filter !== undefined) this.bypassed.push(hashName(name));
   }
 
   /** Updates the filter. Doing so between the writes of a transaction could make a key that it found absent unknown. */
@@ -151,7 +161,7 @@ export class RecordCache {
   /** Removes a record that can be loaded again. */
   drop(cached: CachedRecord): void {
     this.remove(cached);
-    if (cached.record !== undefined && !cached.isTransient) this.addToFilter(cached.name, false);
+    if (cached.record !== undefined && !cached.isTransient) this.addToFilter(hashName(cached.name), false);
   }
 
   private remove(cached: CachedRecord): void {
@@ -159,26 +169,48 @@ export class RecordCache {
     this.recordBytes -= cachedBytes(cached);
   }
 
-  private addToFilter(name: string, isNew: boolean): void {
-    if (this.filter?.add(name, this.policy.filterBytesMax, isNew) === false) this.filter = undefined;
+  /** Returns false if no filter is left. */
+  private addToFilter(hash: number, isNew: boolean): boolean {
+    const { filter } = this;
+    if (filter === undefined) return false;
+    const bytesMax = filter.isFull
+      ? sumOf([...filter.users], ({ policy }) => policy.filterBytesMax)
+      : filter.bytes;
+    if (filter.add(hash, bytesMax, isNew)) return true;
+    this.setFilter(undefined);
+    return false;
+  }
+
+  setFilter(filter: KeyFilter | undefined): void {
+    this.filter?.users.delete(this);
+    this.filter = filter;
+    filter?.users.add(this);
+  }
+
+  /** Adds the cached keys to the filter, and returns it. */
+  filterOfAllKeys(): KeyFilter | undefined {
+    const { filter, records } = this;
+    if (filter === undefined || records.size > HANDED_OVER_KEYS_MAX) return undefined;
+    return records.everyHash((hash) => this.addToFilter(hash, true)) ? filter : undefined;
   }
 
   addToNextFilter(name: string): void {
-    if (this.nextFilter?.add(name, this.policy.filterBytesMax) === false) this.nextFilter = undefined;
+    if (this.nextFilter?.add(hashName(name), this.policy.filterBytesMax) === false)
+      this.nextFilter = undefined;
   }
 
   /** Starts to use `nextFilter`, which must contain every existing key. Returns false if it has overflowed. */
   switchFilter(): boolean {
     for (const { name } of this.transients) this.addToNextFilter(name);
-    this.filter = this.nextFilter;
+    this.setFilter(this.nextFilter);
     this.nextFilter = undefined;
     return this.filter !== undefined;
   }
 
   /** Drops the filter if the slot's share of the pool has become too small for it. */
   shrinkFilter(): void {
-    if (this.filter !== undefined && this.filter.bytes > 2 * this.policy.filterBytesMax)
-      this.filter = undefined;
+    if (this.filter !== undefined && this.filterBytes > 2 * this.policy.filterBytesMax)
+      this.setFilter(undefined);
   }
 
   /** Forgets all records. `isEmptyState` says that no key exists. */
@@ -189,6 +221,6 @@ export class RecordCache {
     this.recordBytes = 0;
     this.futileLoads = 0;
     this.nextFilter = undefined;
-    this.filter = isEmptyState ? new KeyFilter() : undefined;
+    this.setFilter(isEmptyState ? new KeyFilter() : undefined);
   }
 }

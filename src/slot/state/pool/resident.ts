@@ -5,8 +5,16 @@
 import type { Engine } from '../../../storage/engine/engine.js';
 import { InternalRecords, loadInternalRecords } from '../../model/internal-records.js';
 import { EXPIRY_WINDOW_SIZE, ExpiryWindow, loadExpiryWindow } from '../expiry/expiry-window.js';
+import type { KeyCensus } from '../key-census.js';
+import type { KeyFilter } from './key-filter.js';
 
-export interface ResidentState {
+/** What a split passes on to each half, which would otherwise have to scan its keys. */
+export interface KeySummaries {
+  readonly census?: KeyCensus | undefined;
+  readonly filter?: KeyFilter | undefined;
+}
+
+export interface ResidentState extends KeySummaries {
   readonly expiry: ExpiryWindow;
   readonly internal: InternalRecords;
 }
