@@ -298,9 +298,11 @@ export class Connection implements EvictableClient {
     batcher.afterReads(this.batchEntry);
   }
 
-  private announceRequest(): void {
+  private announceRequest(): Promise<void> | undefined {
     const argv = this.mayDispatch() ? this.parse(true) : undefined;
-    if (argv !== undefined) this.handler.expect?.(argv);
+    const load = argv && this.handler.expect?.(argv);
+    // The other requests of a pipeline can start their own loads in the meantime.
+    return this.parser.hasUnparsedInput ? undefined : load;
   }
 
   private schedule(hasPriority = false): void {

@@ -89,6 +89,10 @@ export class RequestParser {
     return this.stage !== 'request' || this.bufferedBytes > 0;
   }
 
+  get hasUnparsedInput(): boolean {
+    return this.inputBuffer.bufferedBytes > 0;
+  }
+
   /**
    * Returns the next complete request, which is never empty and starts with the command name, or undefined if
    * more bytes are needed.

@@ -20,8 +20,9 @@ const PREPARED_CLIENTS_MAX = 256;
 export interface BatchedClient {
   /** The last round in which the client got a reply, or 0 if it never did. */
   round: number;
-  prepare(): void;
-  process(): void;
+  /** Returns a promise if the request should wait for its data. */
+  prepare(): Promise<void> | undefined;
+  readonly process: () => void;
   send(): void;
 }
 
@@ -66,8 +67,11 @@ export class ReplyBatcher {
 
   private runStages(): void {
     const received = this.received.splice(0);
-    for (const client of received.slice(0, PREPARED_CLIENTS_MAX)) client.prepare();
-    for (const client of received) client.process();
+    const loads = received.slice(0, PREPARED_CLIENTS_MAX).map((client) => client.prepare());
+    received.forEach((client, at) => {
+      if (loads[at] === undefined) client.process();
+      else void loads[at].then(client.process);
+    });
     this.isScheduled = false;
     const { waiting } = this;
     this.waiting = [];

@@ -8,10 +8,12 @@
  * undocumented, so if it is missing, the socket is read as a stream.
  */
 import net from 'node:net';
+import { Slicer } from '../util/bytes.js';
 
 const READ_BYTES = 65_536;
 /** The shared buffer. Its contents are copied out before the next read of any socket. */
 const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
+const slicer = new Slicer(buffer);
 
 /** A socket, with a function that starts reading from it. */
 export interface ReadSocket {
@@ -36,7 +38,7 @@ export function readShared(accepted: net.Socket & { _handle?: unknown }): ReadSo
   let receiver: ((chunk: Buffer) => void) | undefined;
   const callback = (length: number): boolean => {
     const chunk = Buffer.allocUnsafe(length);
-    buffer.copy(chunk, 0, 0, length);
+    chunk.set(slicer.slice(0, length));
     receiver?.(chunk);
     return true;
   };

@@ -6,6 +6,8 @@
  * slab is never overwritten. The rest of the slab serves later batches. One writer may be shared by all
  * connections of a process, provided that each takes its batch before another starts writing.
  */
+import { sliceOf, writeLatin1 } from '../util/bytes.js';
+
 const SLAB_BYTES = 65_536;
 /** Up to this size, copying in a loop is faster than calling into the runtime. */
 const SHORT_COPY_BYTES = 16;
@@ -37,7 +39,7 @@ export class ReplyWriter {
 
   /** Returns the current batch and starts a new one. */
   take(): Buffer {
-    const batch = this.slab.subarray(this.start, this.end);
+    const batch = sliceOf(this.slab, this.start, this.length);
     this.start = this.end;
     return batch;
   }
@@ -76,7 +78,7 @@ export class ReplyWriter {
     const { length } = text;
     this.reserve(length + 2);
     const { slab, end } = this;
-    if (length > SHORT_TEXT_LENGTH) slab.write(text, end, 'latin1');
+    if (length > SHORT_TEXT_LENGTH) writeLatin1(text, slab, end);
     else for (let at = 0; at < length; at++) slab[end + at] = text.charCodeAt(at);
     this.end = end + length;
   }

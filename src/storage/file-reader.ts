@@ -20,8 +20,8 @@ const MERGED_GAP_BYTES_MAX = 32 * 1024;
 const OPEN_FILES_MAX = Math.min(8192, Math.floor(descriptorLimit() / 16));
 /** The most that one synchronous read returns. */
 export const INLINE_BYTES_MAX = 32 * 1024;
-/** Holds the results of the latest synchronous reads. */
-const scratch = new Slicer(Buffer.allocUnsafeSlow(16 * INLINE_BYTES_MAX));
+/** Holds the result of the latest synchronous read. */
+const scratch = new Slicer(Buffer.allocUnsafeSlow(INLINE_BYTES_MAX));
 
 /** Runs a read that blocks the event loop, unless recent ones had to wait for the disk. */
 export type InlinePolicy = <Result>(read: () => Result) => Result | undefined;
@@ -93,22 +93,22 @@ export class FileReader {
   }
 
   /**
-   * Reads synchronously into a buffer that the next call overwrites, except for its first `keptBytes`. Returns undefined
+   * Reads synchronously into a buffer that the next call overwrites. Returns undefined
    * if the range is too large or the file is not open yet, unless `mayBeSlow` is set.
    */
   readNow(
     file: number,
     offset: number,
     length: number,
-    keptBytes = 0,
     mayBeSlow = false,
+    into = scratch,
   ): Buffer | undefined {
     // Replacing an open file would take longer than the slow read itself.
     const mayOpen = !mayBeSlow || this.open.size < OPEN_FILES_MAX;
     const handle = (this.open.get(file) ?? (mayOpen ? this.openFile(file) : undefined))?.handle;
-    if (handle === undefined || length > Math.min(INLINE_BYTES_MAX, scratch.bytes.length - keptBytes))
+    if (handle === undefined || length > into.bytes.length)
       return mayBeSlow ? this.files.readNow?.(this.pathOf(file), offset, length) : undefined;
-    const bytes = scratch.slice(keptBytes, length);
+    const bytes = into.slice(0, length);
     const filled = handle.readNow(offset, length, bytes);
     return filled === length ? bytes : bytes.subarray(0, filled);
   }

@@ -6,7 +6,7 @@
  * A compressed block is a varint with the decompressed length, followed by elements. Each element starts with
  * a tag byte, whose two low bits select a literal (0) or a copy of earlier output (1, 2 or 3).
  */
-import { Slicer } from '../util/bytes.js';
+import { Slicer, sliceOf, writeVarint32 } from '../util/bytes.js';
 import { CorruptionError } from './corruption.js';
 
 const MATCH_BYTES_MIN = 4;
@@ -38,10 +38,7 @@ export function compressedBytesMax(inputBytes: number): number {
 
 /** Compresses `input` into `out` at offset `start`, and returns the offset after the result. */
 export function compressSnappy(input: Buffer, out: Buffer, start: number): number {
-  let to = start;
-  let length = input.length;
-  for (; length >= 128; length >>>= 7) out[to++] = length | 128;
-  out[to++] = length;
+  let to = writeVarint32(input.length, out, start);
   for (let from = 0; from < input.length; from += FRAGMENT_BYTES) {
     const fragment = input.length <= FRAGMENT_BYTES ? input : input.subarray(from, from + FRAGMENT_BYTES);
     work.set(fragment);
@@ -156,7 +153,7 @@ export function decompressSnappy(
     filled += length;
   }
   assertValid(filled === total || filled >= prefixBytes);
-  return filled === out.length ? out : out.subarray(0, filled);
+  return filled === out.length ? out : sliceOf(out, 0, filled);
 }
 
 /** Returns true if the element of three bytes at `at` equals the one before it. */

@@ -35,6 +35,15 @@ export function u32(value: number): Buffer {
   return out;
 }
 
+/** Writes an unsigned 32-bit integer as a varint, which must fit. Returns the offset after it. */
+export function writeVarint32(value: number, out: Uint8Array, start: number): number {
+  let at = start;
+  let rest = value;
+  for (; rest >= 128; rest >>>= 7) out[at++] = rest | 128;
+  out[at] = rest;
+  return at + 1;
+}
+
 /** Node.js defines the global `Buffer` with a getter, which V8 calls on every use. This makes it a plain property. */
 export function inlineBufferGlobal(): void {
   Object.defineProperty(globalThis, 'Buffer', { value: Buffer, writable: true });
@@ -44,6 +53,11 @@ export function inlineBufferGlobal(): void {
 const BufferView = (
   Buffer as unknown as Record<symbol, new (...view: [ArrayBufferLike, number, number]) => Buffer>
 )[Symbol.species]!;
+
+/** Like `subarray`, which takes longer to validate its arguments. The range must be within the buffer. */
+export function sliceOf(bytes: Uint8Array, offset: number, length = bytes.length - offset): Buffer {
+  return new BufferView(bytes.buffer, bytes.byteOffset + offset, length);
+}
 
 /** Cuts many slices from one buffer. Each takes a third of the time of `subarray`, which has to ask for the memory. */
 export class Slicer {
@@ -118,8 +132,11 @@ export class ByteWriter {
 
   /** Writes the length as a varint, followed by the bytes. */
   bytes(value: Uint8Array): this {
-    this.varint(value.length);
-    return this.raw(value);
+    this.reserve(Math.ceil((32 - Math.clz32(value.length | 1)) / 7) + value.length);
+    const start = writeVarint32(value.length, this.buffer, this.used);
+    this.buffer.set(value, start);
+    this.used = start + value.length;
+    return this;
   }
 
   /** Writes a length-prefixed UTF-8 string. */
@@ -313,7 +330,11 @@ const NO_BYTES = Buffer.alloc(0);
  * than a `Buffer`.
  */
 export function toLatin1(bytes: Buffer): string {
-  return bytes.length === 0 ? '' : (bytes as Latin1Buffer).latin1Slice(0, bytes.length);
+  return toLatin1From(bytes, 0);
+}
+
+export function toLatin1From(bytes: Buffer, start: number): string {
+  return bytes.length === start ? '' : (bytes as Latin1Buffer).latin1Slice(start, bytes.length);
 }
 
 /** Converts strings and buffers to command arguments, in the form in which clients send them. */

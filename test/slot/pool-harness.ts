@@ -5,7 +5,6 @@ import type { CommandBatch } from '../../src/slot/model/request-body.js';
 import type { SlotSettings } from '../../src/slot/slot.js';
 import type { PoolStats } from '../../src/slot/state/pool/pool-stats.js';
 import { NOT_READY } from '../../src/storage/engine/engine.js';
-import { getManyNow } from '../../src/storage/engine/rows.js';
 import { formatOutcome, GroupHarness, type Member, SETTINGS } from './group-harness.js';
 import { argv } from './tiny-machine.js';
 
@@ -45,7 +44,6 @@ export class PoolHarness {
         if (value !== NOT_READY) return value;
       }
     };
-    engine.getManyNow = (keys) => getManyNow({ getNow: engine.getNow }, keys);
   }
 
   static async create(settings: Partial<SlotSettings> = {}): Promise<PoolHarness> {

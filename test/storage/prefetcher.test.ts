@@ -59,7 +59,9 @@ class Harness {
   read(rows: readonly number[], headOnly = false) {
     this.hostReads = [];
     let at = 0;
-    for (const value of this.host.getManyNow(rows.map(keyOf), { headOnly })) {
+    for (const row of rows) {
+      const value = this.host.getNow(keyOf(row), { headOnly });
+      if (value === NOT_READY) break;
       const isHead = headOnly && value?.at(-1) === ';'.charCodeAt(0);
       assert.deepEqual(value, this.valueOf(rows[at++]!, { headOnly: isHead }));
     }

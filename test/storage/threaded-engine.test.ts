@@ -100,7 +100,7 @@ test('prefetched rows reflect every write that has resolved, and `getMany` sees 
     await writing;
     if (version % 2 === 0) for (const key of keys) engine.prefetch!(key);
     assert.deepEqual(
-      Array.from(engine.getManyNow!(keys), (value) => Buffer.from(value!)),
+      keys.map((key) => Buffer.from(engine.getNow!(key)!)),
       rows.map((row) => valueOfRow(row, version)),
     );
   }
@@ -119,7 +119,7 @@ test('writes take effect in the order of the calls, although a large one takes l
   ]);
 });
 
-test('a batch of inline reads returns its rows in order, and ends before one that is too large', async (context) => {
+test('inline reads decline only a value that is too large', async (context) => {
   const { engine } = await open(context);
   const [small, large] = [10, 40_000].map((bytes) =>
     Buffer.concat([valueOfRow(0).subarray(0, 3), randomBytes(bytes)]),
@@ -133,11 +133,17 @@ test('a batch of inline reads returns its rows in order, and ends before one tha
     SYNCED,
   );
   await eventually('the file to be opened', () => engine.getNow!(rowKey(0)) !== NOT_READY);
-  const values = engine.getManyNow!([70, 100, 500, 3, 70, 101, 4].map(rowKey));
-  assert.deepEqual(
-    Array.from(values, (value) => value && Buffer.from(value)),
-    [valueOfRow(70), small, undefined, valueOfRow(3), valueOfRow(70)],
-  );
+  const expected = [
+    valueOfRow(70),
+    small,
+    undefined,
+    valueOfRow(3),
+    valueOfRow(70),
+    NOT_READY,
+    valueOfRow(4),
+  ];
+  for (const [at, row] of [70, 100, 500, 3, 70, 101, 4].entries())
+    assert.deepEqual(engine.getNow!(rowKey(row)), expected[at]);
 });
 
 test('a scan and a blind write get only the head of a string', async (context) => {

@@ -112,11 +112,12 @@ export class ClientSession implements Session, RequestHandler {
 
   // --- Request path ----------------------------------------------------------------------------------------
 
-  expect(argv: Args): void {
+  expect(argv: Args): Promise<void> | undefined {
     const table = this.context.currentTable;
-    if (table === undefined || this.deps.isLoading || !this.authenticated || this.transaction.isOpen) return;
+    if (table === undefined || this.deps.isLoading || !this.authenticated || this.transaction.isOpen)
+      return undefined;
     const request = resolveCommand(argv);
-    if (request.kind !== 'rejected') this.slots.expect(table, request);
+    return request.kind === 'rejected' ? undefined : this.slots.expect(table, request);
   }
 
   execute(argv: Args, respondToClient: ReplyCallback): 'resume' | 'hold' {

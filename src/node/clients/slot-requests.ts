@@ -82,11 +82,11 @@ export class SlotRequests implements CommandSender {
   }
 
   /** Tells the local replica about a read of one value, before the read is validated and run. */
-  expect(table: TableInfo, request: Request): void {
+  expect(table: TableInfo, request: Request): Promise<void> | undefined {
     const { spec } = request;
-    if (!isRead(spec) || spec.isBlind !== undefined || request.keys.length !== 1) return;
+    if (!isRead(spec) || spec.isBlind !== undefined || request.keys.length !== 1) return undefined;
     const key = request.keys[0]!;
-    this.deps.router.local.expectRead?.(table.groups[slotOfKey(table, key)]!.groupId, key);
+    return this.deps.router.local.expectRead?.(table.groups[slotOfKey(table, key)]!.groupId, key);
   }
 
   /**

@@ -22,10 +22,10 @@ import { SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data
 const { dataDir, options, valueLog, isSuspect } = workerData as StorageThreadData;
 
 /**
- * A read through the thread pool takes three times the CPU time of a synchronous one, even from a disk. With few cores,
- * waiting for a fast disk is therefore better than keeping it busy.
+ * A lookup through the thread pool takes three times the CPU time of a synchronous one, even from a disk. With few cores,
+ * waiting for a fast disk is therefore better. The values of earlier lookups are being read in the meantime.
  */
-const INLINE_READ_FACTOR = Math.max(1, 8 / availableParallelism());
+const TREE_READ_FACTOR = Math.max(1, 8 / availableParallelism());
 
 function openDatabase({ log }: Env, host: Host, readInline: InlinePolicy, suspect: boolean): Promise<Engine> {
   return openEngineDirectory(join(dataDir, 'engine'), {
@@ -55,11 +55,13 @@ inlineBufferGlobal();
 new EngineServer(parentPort!, async (host) => {
   const env = systemEnv(host.log);
   const files = { ...nodeFiles(dataDir), remove: host.removeFile };
-  const readInline = inlinePolicy(env, { inlineReadMicros: INLINE_READ_FACTOR * options.inlineReadMicros });
+  // The tree is far smaller than the values, so it is often cached when they are not.
+  const readTree = inlinePolicy(env, { inlineReadMicros: TREE_READ_FACTOR * options.inlineReadMicros });
+  const readInline = inlinePolicy(env, options);
   let opens = 0;
   const tree = await openReopeningEngine({
     env,
-    open: () => openDatabase(env, host, readInline, isSuspect && opens++ === 0),
+    open: () => openDatabase(env, host, readTree, isSuspect && opens++ === 0),
     freeBytes: files.freeBytes,
     reopenFreeBytesMin: options.reopenFreeBytesMin,
   });

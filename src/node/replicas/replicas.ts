@@ -305,8 +305,8 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   readonly readNow: LocalSlots['readNow'] = (groupId, session, body, term, expectedRange, trackingNodeId) =>
     this.byGroup.get(groupId)?.admission.tryReadNow(session, body, term, expectedRange, trackingNodeId);
 
-  expectRead(groupId: number, key: Buffer): void {
-    this.byGroup.get(groupId)?.admission.reads.expect(key);
+  expectRead(groupId: number, key: Buffer): Promise<void> | undefined {
+    return this.byGroup.get(groupId)?.admission.reads.expect(key);
   }
 
   execute(groupId: number, incoming: SlotRequest<Reply, Payload>, expectedTerm: number): void {

@@ -77,7 +77,7 @@ export interface LocalSlots {
     trackingNodeId?: number,
   ): ReadReplies;
   /** A hint that `readNow` is about to read the value of this key. */
-  expectRead?(groupId: number, key: Buffer): void;
+  expectRead?(groupId: number, key: Buffer): Promise<void> | undefined;
   execute(groupId: number, request: SlotRequest<Reply, Payload>, expectedTerm: number): void;
   leadership(groupId: number): Leadership;
   /**

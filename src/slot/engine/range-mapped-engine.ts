@@ -37,13 +37,14 @@ import {
   type ReclaimScope,
   type WriteOptions,
 } from '../../storage/engine/engine.js';
+import { keyAt, PackedBatch, rowBytesAt, Slabs } from '../../storage/engine/packed-batch.js';
 import {
   ReadViews,
   type UndoSpace,
   type ViewableEngine,
   type ViewIterator,
 } from '../../storage/engine/read-view.js';
-import { getManyNow, getNow, rangesOverlap, readAllRows } from '../../storage/engine/rows.js';
+import { getNow, rangesOverlap, readAllRows } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import {
@@ -53,6 +54,8 @@ import {
   parseExpiryKey,
   parseNodeKey,
   positionKey,
+  setStateId,
+  stateIdOf,
 } from '../model/key-encoding.js';
 import { generationOfPageKey, PAGE_AREA, parseReclaimKey } from '../model/page-keys.js';
 import {
@@ -143,7 +146,7 @@ export class RangeMappedEngine implements ViewableEngine {
     const physicalId = physicalKey.readUInt32BE();
     const mappings = this.mappingsByState.get(stateId);
     if (!mappings?.some((mapping) => mapping.physicalId === physicalId)) return stateId === physicalId;
-    return this.physicalKeyOf(withStateId(physicalKey, stateId))?.equals(physicalKey) === true;
+    return this.physicalIdOf(withStateId(physicalKey, stateId)) === physicalId;
   }
 
   get(key: Buffer): Promise<Buffer | undefined> {
@@ -152,10 +155,6 @@ export class RangeMappedEngine implements ViewableEngine {
 
   getNow(key: Buffer, options?: ReadOptions): InlineRead {
     return getNow(this.engine, this.keyForRead(key), options);
-  }
-
-  getManyNow(keys: readonly Buffer[], options?: ReadOptions): Iterable<Buffer | undefined> {
-    return getManyNow(this.engine, keys.map(this.keyForRead), options);
   }
 
   prefetch(key: Buffer, options?: ReadOptions): void {
@@ -168,7 +167,7 @@ export class RangeMappedEngine implements ViewableEngine {
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
     if (this.mappingsByState.size === 0) return this.views.write(batch, options);
-    const mappedBatch = new MappedBatch(batch, this.keyForWrite);
+    const mappedBatch = new MappedBatch(batch, this.idForWrite);
     await this.views.write(mappedBatch, options);
     for (const stateId of mappedBatch.deletedStates) this.deletedStates.add(stateId);
   }
@@ -223,24 +222,26 @@ export class RangeMappedEngine implements ViewableEngine {
     return this.engine.close();
   }
 
-  private readonly keyForWrite = (key: Buffer): Buffer => {
-    const physicalKey = this.physicalKeyOf(key);
-    invariant(physicalKey !== undefined, 'write to a row that belongs to another state', { key });
-    return physicalKey;
+  private readonly idForWrite = (key: Buffer): number => {
+    const physicalId = this.physicalIdOf(key);
+    if (physicalId === undefined) invariant(false, 'write to a row that belongs to another state', { key });
+    return physicalId;
   };
 
   /**
    * Returns the physical key to read. A read that started before a split may request rows that have since
    * moved; it then looks under the state's own id and finds nothing.
    */
-  readonly keyForRead = (key: Buffer): Buffer => this.physicalKeyOf(key) ?? key;
+  readonly keyForRead = (key: Buffer): Buffer =>
+    this.mappingsByState.size === 0 ? key : withStateId(key, this.physicalIdOf(key) ?? stateIdOf(key));
 
-  private physicalKeyOf(key: Buffer): Buffer | undefined {
-    const mappings = this.mappingsByState.get(key.readUInt32BE());
+  private physicalIdOf(key: Buffer): number | undefined {
+    const stateId = stateIdOf(key);
+    const mappings = this.mappingsByState.get(stateId);
     const position = mappings && positionOfRow(key, isByName(mappings[0]!.from));
-    if (position === undefined) return key;
-    const mapping = mappings!.find((candidate) => isWithin(position, candidate));
-    return mapping && withStateId(key, mapping.physicalId);
+    return position === undefined
+      ? stateId
+      : mappings!.find((mapping) => isWithin(position, mapping))?.physicalId;
   }
 }
 
@@ -251,13 +252,40 @@ class MappedBatch implements EngineBatch {
 
   constructor(
     private readonly batch: EngineBatch,
-    private readonly keyForWrite: (key: Buffer) => Buffer,
+    private readonly idForWrite: (key: Buffer) => number,
   ) {}
 
-  *[Symbol.iterator](): Iterator<EngineWrite> {
-    for (const write of this.batch) {
+  [Symbol.iterator](): Iterator<EngineWrite> {
+    return this.mapWrites(this.batch);
+  }
+
+  *parts(): Iterable<EngineBatch> {
+    for (const part of this.batch.parts?.() ?? [this.batch]) {
+      if (part instanceof PackedBatch) yield* this.mapPacked(part);
+      else yield this.mapWrites(part);
+    }
+  }
+
+  /** Only records are packed. The write buffer still reads them, so their keys are changed in a copy. */
+  private *mapPacked({ slabs }: PackedBatch): Iterable<PackedBatch> {
+    const copy = new Slabs();
+    for (const rows of slabs) {
+      copy.addRows(rows);
+      const slab = copy.all[0]!;
+      for (let at = 0; at < rows.length; at += rowBytesAt(slab.bytes, at)) {
+        const key = keyAt(slab, at);
+        setStateId(key, this.idForWrite(key));
+      }
+      yield new PackedBatch(copy.contents());
+      copy.release();
+    }
+  }
+
+  private *mapWrites(batch: EngineBatch): Generator<EngineWrite> {
+    for (const write of batch) {
       if (write.kind === 'delete' && isMappingKey(write.key)) this.deletedStates.add(parseNodeKey(write.key));
-      yield { ...write, key: this.keyForWrite(write.key) };
+      const key = withStateId(write.key, this.idForWrite(write.key));
+      yield write.kind === 'put' ? { kind: 'put', key, value: write.value } : { kind: 'delete', key };
     }
   }
 }
@@ -341,8 +369,10 @@ function areaKey(physicalId: number, area: number): Buffer {
 }
 
 function withStateId(key: Buffer, stateId: number): Buffer {
-  const out = Buffer.from(key);
-  out.writeUInt32BE(stateId);
+  if (stateIdOf(key) === stateId) return key;
+  const out = Buffer.allocUnsafe(key.length);
+  out.set(key);
+  setStateId(out, stateId);
   return out;
 }
 

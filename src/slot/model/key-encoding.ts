@@ -22,7 +22,7 @@
  * User keys are escaped (00 -> 00 ff) and terminated with 00 01, so that no encoded key is a prefix of
  * another and the sort order is preserved.
  */
-import { fromLatin1, joinUint64, toLatin1 } from '../../util/bytes.js';
+import { fromLatin1, joinUint64, sliceOf, toLatin1 } from '../../util/bytes.js';
 import { HASH_SLOTS, hash14, OPEN_BRACE, updateCrc16 } from './hash-slot.js';
 import { ALL_NAMES, isByName, type Position } from './position.js';
 
@@ -263,9 +263,17 @@ export function stateRange(stateId: number): { readonly from: Buffer; readonly t
   return { from: areaKey(stateId, 0), to: areaKey(stateId + 1, 0) };
 }
 
+export function stateIdOf(row: Buffer): number {
+  return ((row[0]! << 24) | (row[1]! << 16) | (row[2]! << 8) | row[3]!) >>> 0;
+}
+
+export function setStateId(row: Buffer, stateId: number): void {
+  writeWord(row, 0, stateId);
+}
+
 /** Strips the state id from an engine key. `keyInState` is the inverse. */
 export function keyWithoutState(bytes: Buffer): Buffer {
-  return bytes.subarray(4);
+  return sliceOf(bytes, 4);
 }
 
 export function keyInState(stateId: number, suffix: Buffer): Buffer {

@@ -8,7 +8,11 @@ export function encodeArgv(out: ByteWriter, argv: readonly Buffer[]): void {
 
 /** Decodes a command's arguments. The returned buffers alias the input. */
 export function decodeArgv(input: ByteReader): Buffer[] {
-  return decodeList(input, decodeBytes);
+  // In `decodeList`, V8 has seen too many kinds of item to optimize the loop.
+  const count = input.varint();
+  const argv = new Array<Buffer>(Math.min(count, SHORT_LIST_LENGTH));
+  for (let at = 0; at < count; at++) argv[at] = input.bytes();
+  return argv;
 }
 
 /**
@@ -27,5 +31,3 @@ export function decodeList<T>(input: ByteReader, decodeItem: (input: ByteReader)
  * on the first push.
  */
 const SHORT_LIST_LENGTH = 64;
-
-const decodeBytes = (input: ByteReader): Buffer => input.bytes();

@@ -71,10 +71,10 @@ export class Reads<R> {
     }
   }
 
-  /** Notes that a read of the key's value is about to run. */
-  expect(key: Buffer): void {
+  /** See `Loader.prepareRead`. */
+  expect(key: Buffer): Promise<void> | undefined {
     const { state, loader, isLeader } = this.slot;
-    if (isLeader && !state.isFullyCached) loader.expectRead(key);
+    return isLeader && !state.isFullyCached ? loader.prepareRead(key) : undefined;
   }
 
   /**
@@ -156,7 +156,7 @@ export class Reads<R> {
   private expectAll(reads: readonly PendingRead<R>[]): void {
     for (const { request, progress } of reads) {
       const keys = progress === undefined ? this.keysToPrefetch(request.body) : undefined;
-      if (keys?.length === 1 && !this.isBlind(request.body)) this.expect(keys[0]!);
+      if (keys?.length === 1 && !this.isBlind(request.body)) this.slot.loader.expectRead(keys[0]!);
     }
   }
 

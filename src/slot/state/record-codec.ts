@@ -18,6 +18,7 @@ import {
   ByteWriter,
   FormatError,
   Slicer,
+  toLatin1From,
   writeLatin1,
 } from '../../util/bytes.js';
 import { KINDS_BY_CODE } from '../../util/data-types.js';
@@ -53,12 +54,10 @@ export interface StateMeta {
   readonly configuration: Configuration;
 }
 
-/** One buffer for each length of a short record. They share their memory. */
-const scratch = new Slicer(Buffer.allocUnsafeSlow(256));
-const SCRATCH_VIEWS = Array.from(scratch.bytes, (_, length) => scratch.slice(0, length));
+const scratch = new Slicer(Buffer.allocUnsafeSlow(16 * 1024));
 
 function borrowBytes(length: number): Buffer {
-  return length < SCRATCH_VIEWS.length ? SCRATCH_VIEWS[length]! : allocateShortLived(length);
+  return length <= scratch.bytes.length ? scratch.slice(0, length) : allocateShortLived(length);
 }
 
 /** Like `encodeRecord`, but for a short string without an allocation. The result is valid until the next call. */
@@ -112,7 +111,7 @@ function encodeText(
 export function decodeCompactRecord(bytes: Buffer): CompactRecord {
   const isString = bytes[0] === VERSION && bytes[1] === STRING;
   const isShort = bytes.length - valueOffset(bytes) <= TEXT_BYTES_MAX;
-  if (isString && isShort && bytes[2] === 0) return bytes.toString('latin1', 3);
+  if (isString && isShort && bytes[2] === 0) return toLatin1From(bytes, 3);
   // Only a string above `TEXT_BYTES_MAX` would keep a slice of its input.
   return toCompactRecord(decodeRecord(isString && !isShort ? Buffer.from(bytes) : bytes));
 }

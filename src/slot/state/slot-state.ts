@@ -18,7 +18,8 @@
  */
 
 import type { Engine, ReadOptions } from '../../storage/engine/engine.js';
-import { getManyNow } from '../../storage/engine/rows.js';
+import { NOT_READY } from '../../storage/engine/engine.js';
+import { getNow } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { borrowRecordKey, recordKeyOfName, toKeyName } from '../model/key-encoding.js';
@@ -402,8 +403,12 @@ export class SlotState {
   loadNow(names: readonly string[], isBlind = false): number {
     const headOnly = this.mayOmitValue(isBlind);
     let count = 0;
-    for (const value of getManyNow(this.engine, this.engineKeysOf(names), { headOnly })) {
-      const name = names[count++]!;
+    for (; count < names.length; count++) {
+      const name = names[count]!;
+      const value = getNow(this.engine, borrowRecordKey(this.stateId, name, this.order.isByRange), {
+        headOnly,
+      });
+      if (value === NOT_READY) break;
       this.cacheLoaded(name, this.cachedRecords.get(name), value, isBlind, headOnly);
     }
     return count;

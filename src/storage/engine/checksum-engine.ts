@@ -1,17 +1,4 @@
-/**
- * An `Engine` wrapper that adds a checksum to every value, so that silent data corruption is detected on
- * read. It appends a four-byte CRC32C, seeded with a hash of the key, and verifies and strips it on every
- * read. Callers see the values as they wrote them.
- *
- * - The checksum covers the key, so a value that turns up under a different key fails verification.
- * - A missing row cannot be detected here. `storage/engine/level-check.ts` guards against lost data.
- * - A mismatch throws a `CorruptionError` that names the key. Other rows are unaffected.
- * - The format version is stored in a row of its own, which is written before any other. Both newer and older
- *   formats are rejected.
- */
-import { crc32c } from '@node-rs/crc32';
-import { allocateShortLived, u32 } from '../../util/bytes.js';
-import { CorruptionError } from '../corruption.js';
+import { u32 } from '../../util/bytes.js';
 import {
   EMPTY_ENGINE_STATS,
   type Engine,
@@ -25,9 +12,10 @@ import {
   type ReclaimScope,
   type WriteOptions,
 } from './engine.js';
+import { PackedBatch, Slabs } from './packed-batch.js';
+import { appendChecksums, verifyChecksum } from './row-checksum.js';
 import { getNow } from './rows.js';
 
-const CHECKSUM_BYTES = 4;
 /** Version of the row format (docs/internals/key-layout.md). Rows of version 1 had no checksum. */
 export const ROWS_VERSION = 2;
 /**
@@ -120,8 +108,11 @@ class ChecksumEngine implements Engine {
     return rows.map((stored, i) => stored && verifyChecksum(keys[i]!, stored));
   }
 
-  write(batch: EngineBatch, options: WriteOptions): Promise<void> {
-    return this.engine.write(new ChecksumBatch(batch), options);
+  async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
+    const rows = new Slabs();
+    for (const slab of PackedBatch.from(batch).slabs) appendChecksums(slab, rows);
+    await this.engine.write(new PackedBatch(rows.contents()), options);
+    rows.release();
   }
 
   iterate(range: EngineRange): EngineIterator {
@@ -156,67 +147,3 @@ class ChecksumEngine implements Engine {
 }
 
 const EMPTY_BUFFER = Buffer.alloc(0);
-
-/**
- * Hashes a key with FNV-1a, under which keys that differ in one byte never collide. Keys are short, so this
- * is cheaper than a second native CRC call.
- */
-function hashKey(key: Buffer): number {
-  let hash = 0x811c9dc5 | 0;
-  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
-  return hash >>> 0;
-}
-
-/** The table of CRC32C, for one byte at a time. */
-const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
-  let crc = byte;
-  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0);
-  return crc;
-});
-/** For a value of up to this size, such as a pointer, a loop is faster than a native call. */
-const SHORT_VALUE_BYTES = 40;
-
-function checksumOf(key: Buffer, value: Buffer): number {
-  if (value.length > SHORT_VALUE_BYTES) return crc32c(value, hashKey(key));
-  let crc = ~hashKey(key);
-  for (let at = 0; at < value.length; at++) crc = (crc >>> 8) ^ CRC_TABLE[(crc ^ value[at]!) & 0xff]!;
-  return ~crc >>> 0;
-}
-
-/**
- * Adds the checksums lazily during iteration, because doing so for an entire large batch at once would block
- * the event loop.
- */
-class ChecksumBatch implements EngineBatch {
-  constructor(private readonly batch: EngineBatch) {}
-
-  *[Symbol.iterator](): Iterator<EngineWrite> {
-    for (const write of this.batch) {
-      if (write.kind === 'delete') yield write;
-      else yield { kind: 'put', key: write.key, value: appendChecksum(write.key, write.value) };
-    }
-  }
-}
-
-function appendChecksum(key: Buffer, value: Buffer): Buffer {
-  const bytes = allocateShortLived(value.length + CHECKSUM_BYTES);
-  bytes.set(value);
-  const checksum = checksumOf(key, value);
-  for (let at = 0; at < CHECKSUM_BYTES; at++) bytes[value.length + at] = checksum >>> (24 - 8 * at);
-  return bytes;
-}
-
-/**
- * Verifies the checksum of a stored value, and returns the value without it. The result aliases `stored`.
- * Throws a `CorruptionError` on a mismatch.
- */
-export function verifyChecksum(key: Buffer, stored: Buffer): Buffer {
-  const value = stored.subarray(0, Math.max(0, stored.length - CHECKSUM_BYTES));
-  const isValid =
-    stored.length >= CHECKSUM_BYTES && checksumOf(key, value) === stored.readUInt32BE(value.length);
-  if (!isValid)
-    throw new CorruptionError(
-      `storage engine: checksum mismatch for key ${key.subarray(0, 64).toString('hex')}`,
-    );
-  return value;
-}

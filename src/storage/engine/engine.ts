@@ -25,15 +25,11 @@ export interface Engine {
   get(key: Buffer): Promise<Buffer | undefined>;
   /**
    * Like `get`, but blocks the event loop until the row has been read. Returns `NOT_READY` if it cannot do so
-   * now. The caller then uses `get`, which also reports any error. The key may be reused after the call.
+   * now. The caller then uses `get`, which also reports any error. The key may be reused after the call, and the
+   * value is valid only until the next read.
    */
   readonly getNow?: (key: Buffer, options?: ReadOptions) => InlineRead;
-  /**
-   * Like `getNow`, for several keys. It ends before the first row that is not ready. Each value is valid only until the
-   * next one is requested, and no other read may run in between.
-   */
-  readonly getManyNow?: (keys: readonly Buffer[], options?: ReadOptions) => Iterable<Buffer | undefined>;
-  /** Hints that `getManyNow` is about to read this row. It never affects a result. The key may be reused after the call. */
+  /** Hints that `getNow` is about to read this row. It never affects a result. The key may be reused after the call. */
   readonly prefetch?: (key: Buffer, options?: ReadOptions) => void;
   /** Returns the values in the order of `keys`. */
   getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]>;
@@ -130,7 +126,10 @@ export interface WriteOptions {
  * need not be in memory all at once, and its short-lived objects are cheap to garbage collect.
  */
 export interface EngineBatch extends Iterable<EngineWrite> {
-  /** Returns the same operations as a series of batches. A `PackedBatch` among them can be passed on as it is. */
+  /**
+   * Returns the same operations as a series of batches, each valid until the next is requested. A `PackedBatch` among them can
+   * be passed on as it is.
+   */
   parts?(): Iterable<EngineBatch>;
 }
 

@@ -8,6 +8,7 @@
  * those options.
  */
 import { crc32c } from '@node-rs/crc32';
+import { sliceOf } from '../../util/bytes.js';
 import { CorruptionError, catchCorruption } from '../corruption.js';
 import { decompressSnappy } from '../snappy.js';
 
@@ -157,7 +158,7 @@ export function readBatchHeader(record: Buffer): { readonly first: number; reado
 
 export const FOOTER_BYTES = 48;
 export const TRAILER_BYTES = 5;
-const SNAPPY = 1;
+export const SNAPPY = 1;
 /** The last byte of a filter block, which has one filter per 2^11 bytes of the table. Other blocks end in 0. */
 export const FILTER_SPAN_BITS = 11;
 export const MAGIC = Buffer.from('57fb808b247547db', 'hex');
@@ -269,10 +270,13 @@ function storedAt(table: Buffer, { offset, size }: BlockHandle): Buffer {
   return table.subarray(offset, offset + size + TRAILER_BYTES);
 }
 
-function verifyBlock(stored: Buffer, { offset, size }: BlockHandle): void {
+export function verifyBlock(stored: Buffer, { offset, size }: BlockHandle): void {
   const isWhole = stored.length >= size + TRAILER_BYTES;
-  if (isWhole && hasValidChecksum(stored, size)) return;
-  throw new CorruptionError(
+  if (!isWhole || !hasValidChecksum(stored, size)) throw badBlock(offset, isWhole);
+}
+
+function badBlock(offset: number, isWhole: boolean): CorruptionError {
+  return new CorruptionError(
     isWhole
       ? `checksum mismatch in the block at offset ${offset}`
       : `block at offset ${offset} extends beyond the end of the table file`,
@@ -280,7 +284,7 @@ function verifyBlock(stored: Buffer, { offset, size }: BlockHandle): void {
 }
 
 function hasValidChecksum(stored: Buffer, size: number): boolean {
-  return maskedCrc32c(stored.subarray(0, size + 1)) === readUint32(stored, size + 1);
+  return maskedCrc32c(sliceOf(stored, 0, size + 1)) === readUint32(stored, size + 1);
 }
 
 /** Unlike `Buffer.readUInt32LE`, this does not validate its arguments, which would take longer than the read. */

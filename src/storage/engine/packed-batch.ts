@@ -4,7 +4,7 @@
  *
  *   row  u32 key length | i32 value length, or -1 for a deletion | key | value
  */
-import { Slicer } from '../../util/bytes.js';
+import { Slicer, sliceOf } from '../../util/bytes.js';
 import type { EngineBatch, EngineWrite } from './engine.js';
 
 export const SLAB_BYTES_MAX = 256 * 1024;
@@ -18,6 +18,7 @@ export const ADDRESS_SCALE = SLAB_BYTES_MAX;
 const FREE_SLABS_MAX = 64;
 export const ROW_HEADER_BYTES = 8;
 const DELETED = -1;
+const NO_ROWS = new Slicer(Buffer.alloc(0));
 
 /**
  * The released buffers of each size. A buffer lives long enough to be promoted, and V8 would let 64 MiB of dead ones
@@ -63,6 +64,12 @@ export class Slabs {
     return at;
   }
 
+  /** Appends rows that are packed already. */
+  addRows(rows: Uint8Array): void {
+    this.reserve(rows.length).set(rows, this.used);
+    this.used += rows.length;
+  }
+
   addWrite(write: EngineWrite): void {
     this.addRow(write.key, write.kind === 'put' ? write.value : undefined);
   }
@@ -78,11 +85,15 @@ export function packedBytes(key: Uint8Array, value: Uint8Array | undefined): num
 
 /** Writes a row, and returns the offset after it. */
 export function packRow(key: Uint8Array, value: Uint8Array | undefined, out: Buffer, at: number): number {
-  writeLength(out, at, key.length);
-  writeLength(out, at + 4, value?.length ?? DELETED);
+  writeRowHeader(out, at, key.length, value?.length ?? DELETED);
   out.set(key, at + ROW_HEADER_BYTES);
   if (value !== undefined) out.set(value, at + ROW_HEADER_BYTES + key.length);
   return at + packedBytes(key, value);
+}
+
+export function writeRowHeader(out: Buffer, at: number, keyBytes: number, valueBytes: number): void {
+  writeLength(out, at, keyBytes);
+  writeLength(out, at + 4, valueBytes);
 }
 
 export function keyBytesAt(slab: Buffer, at: number): number {
@@ -117,16 +128,43 @@ export function writeAt(slab: Slicer, at: number): EngineWrite {
 export class PackedBatch implements EngineBatch {
   constructor(readonly slabs: readonly Uint8Array[]) {}
 
-  *[Symbol.iterator](): Iterator<EngineWrite> {
-    for (const { buffer, byteOffset, length } of this.slabs) {
-      const slab = new Slicer(Buffer.from(buffer, byteOffset, length));
-      for (let at = 0; at < length; ) {
-        const write = writeAt(slab, at);
-        at += packedBytes(write.key, write.kind === 'put' ? write.value : undefined);
-        yield write;
-      }
-    }
+  static from(batch: EngineBatch): PackedBatch {
+    if (batch instanceof PackedBatch) return batch;
+    const slabs = new Slabs();
+    for (const write of batch) slabs.addWrite(write);
+    return new PackedBatch(slabs.contents());
   }
+
+  [Symbol.iterator](): Iterator<EngineWrite> {
+    return new PackedIterator(this.slabs);
+  }
+}
+
+/** Unlike a generator, this is inlined into the loop that uses it. */
+class PackedIterator implements Iterator<EngineWrite> {
+  private slab = NO_ROWS;
+  private nextSlab = 0;
+  private at = 0;
+
+  constructor(private readonly slabs: readonly Uint8Array[]) {}
+
+  next(): IteratorResult<EngineWrite> {
+    while (this.at === this.slab.bytes.length) {
+      if (this.nextSlab === this.slabs.length) return { done: true, value: undefined };
+      this.slab = new Slicer(sliceOf(this.slabs[this.nextSlab++]!, 0));
+      this.at = 0;
+    }
+    const { slab, at } = this;
+    this.at += rowBytesAt(slab.bytes, at);
+    return { done: false, value: writeAt(slab, at) };
+  }
+}
+
+export function lastWriteOf(batch: EngineBatch): EngineWrite | undefined {
+  let last: EngineWrite | undefined;
+  for (const write of batch instanceof PackedBatch ? new PackedBatch(batch.slabs.slice(-1)) : batch)
+    last = write;
+  return last;
 }
 
 /** Yields the packed rows of a batch. Each step reuses `slab`, unless it is a single larger row. */

@@ -29,6 +29,7 @@ import {
   type ReclaimScope,
   type WriteOptions,
 } from './engine.js';
+import { lastWriteOf } from './packed-batch.js';
 import { getNow } from './rows.js';
 
 export interface ReopeningEngineDeps {
@@ -90,11 +91,11 @@ class ReopeningEngine implements Engine {
   }
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
-    const tracked = new LastWriteTracker(batch);
-    while (!(await this.tryWrite(tracked, options))) {
+    while (!(await this.tryWrite(batch, options))) {
       if (options.whenFull === 'reject') throw new DiskFull('the disk is full');
     }
-    if (options.sync && tracked.last !== undefined) this.lastSyncedWrite = toLastSyncedWrite(tracked.last);
+    const last = options.sync ? lastWriteOf(batch) : undefined;
+    if (last !== undefined) this.lastSyncedWrite = toLastSyncedWrite(last);
   }
 
   iterate(range: EngineRange): EngineIterator {
@@ -273,20 +274,6 @@ interface LastSyncedWrite {
 }
 
 const VERIFIED_VALUE_BYTES_MAX = 4096;
-
-/** Wraps a batch and records the last operation that was iterated over. */
-class LastWriteTracker implements EngineBatch {
-  last: EngineWrite | undefined;
-
-  constructor(private readonly batch: EngineBatch) {}
-
-  *[Symbol.iterator](): Iterator<EngineWrite> {
-    for (const write of this.batch) {
-      this.last = write;
-      yield write;
-    }
-  }
-}
 
 function toLastSyncedWrite(last: EngineWrite): LastSyncedWrite {
   const key = Buffer.from(last.key);

@@ -1,12 +1,12 @@
 /**
- * Sorts packed rows by key, and keeps the order of equal keys. It is a radix sort whose digits have four bytes: each pass
- * is one native sort of numbers, which consist of a digit and a row's place. Hashed keys rarely need a second pass.
+ * Sorts packed rows by key, and keeps the order of equal keys. It is a radix sort whose digits have four bytes.
+ * Hashed keys rarely need a second pass.
  *
  * The order only saves time and space, so it may be imperfect: keys that differ only in trailing zeros count as equal,
  * and the sort gives up on input that would take too long.
  */
 import type { Slicer } from '../../util/bytes.js';
-import type { EngineBatch } from './engine.js';
+import type { EngineBatch, EngineWrite } from './engine.js';
 import {
   ADDRESS_SCALE,
   keyBytesAt,
@@ -16,10 +16,12 @@ import {
   writeAt,
 } from './packed-batch.js';
 
-/** A double has room for this many places next to a digit. */
-const ROWS_MAX = 2 ** 21;
+/** Fewer rows are sorted by comparison. */
+const COUNTED_ROWS_MIN = 32;
 const DIGIT_BYTES = 4;
 const PASSES_MAX = 32;
+/** For a counting sort: the next place of each byte. */
+const starts = new Int32Array(257);
 
 export function sortRows(slabs: Slabs): EngineBatch {
   const addresses: number[] = [];
@@ -27,15 +29,26 @@ export function sortRows(slabs: Slabs): EngineBatch {
     for (let at = 0; at < slab.length; at += rowBytesAt(slab, at))
       addresses.push(number * ADDRESS_SCALE + at);
   const rows = Float64Array.from(addresses);
-  if (rows.length <= ROWS_MAX) new RowSorter(slabs.all).sort(rows, 0, PASSES_MAX);
+  new RowSorter(slabs.all).sort(rows, 0, PASSES_MAX);
   return {
-    *[Symbol.iterator]() {
-      for (let at = 0; at < rows.length; at++) {
-        const number = Math.floor(rows[at]! / ADDRESS_SCALE);
-        yield writeAt(slabs.all[number]!, rows[at]! - number * ADDRESS_SCALE);
-      }
-    },
+    [Symbol.iterator]: () => new AddressIterator(slabs.all, rows),
   };
+}
+
+class AddressIterator implements Iterator<EngineWrite> {
+  private at = 0;
+
+  constructor(
+    private readonly slabs: readonly Slicer[],
+    private readonly addresses: Float64Array,
+  ) {}
+
+  next(): IteratorResult<EngineWrite> {
+    if (this.at === this.addresses.length) return { done: true, value: undefined };
+    const address = this.addresses[this.at++]!;
+    const number = Math.floor(address / ADDRESS_SCALE);
+    return { done: false, value: writeAt(this.slabs[number]!, (address - number * ADDRESS_SCALE) | 0) };
+  }
 }
 
 class RowSorter {
@@ -51,13 +64,12 @@ class RowSorter {
     const start = rows.length > 1 && passes > 0 ? this.firstDifference(rows, from) : Number.POSITIVE_INFINITY;
     if (start === Number.POSITIVE_INFINITY) return;
     const unsorted = rows.slice();
-    const order = new Float64Array(rows.length);
-    for (let at = 0; at < rows.length; at++) order[at] = this.digitOf(rows[at]!, start) * ROWS_MAX + at;
-    order.sort();
+    const digits = new Int32Array(rows.length);
+    for (let at = 0; at < rows.length; at++) digits[at] = this.digitOf(rows[at]!, start);
+    const order = sortedPlaces(digits);
     for (let at = 0, tieStart = 0; at < rows.length; at++) {
-      const digit = Math.floor(order[at]! / ROWS_MAX);
-      rows[at] = unsorted[order[at]! - digit * ROWS_MAX]!;
-      if (at + 1 < rows.length && Math.floor(order[at + 1]! / ROWS_MAX) === digit) continue;
+      rows[at] = unsorted[order[at]!]!;
+      if (at + 1 < rows.length && digits[order[at + 1]!] === digits[order[at]!]) continue;
       if (at > tieStart) this.sort(rows.subarray(tieStart, at + 1), start + DIGIT_BYTES, passes - 1);
       tieStart = at + 1;
     }
@@ -82,7 +94,7 @@ class RowSorter {
   private digitOf(row: number, start: number): number {
     this.select(row);
     let digit = 0;
-    for (let at = start; at < start + DIGIT_BYTES; at++) digit = 256 * digit + this.byteAt(at);
+    for (let at = start; at < start + DIGIT_BYTES; at++) digit = (digit << 8) | this.byteAt(at);
     return digit;
   }
 
@@ -97,4 +109,21 @@ class RowSorter {
   private byteAt(at: number): number {
     return at < this.length ? this.bytes![this.start + at]! : 0;
   }
+}
+
+/** Returns the indexes of the digits, sorted by their unsigned values. The sort is stable. */
+function sortedPlaces(digits: Int32Array): Int32Array {
+  let places = new Int32Array(digits.length);
+  for (let at = 0; at < places.length; at++) places[at] = at;
+  if (places.length < COUNTED_ROWS_MIN) return places.sort((a, b) => (digits[a]! >>> 0) - (digits[b]! >>> 0));
+  let sorted = new Int32Array(places.length);
+  for (let shift = 0; shift < 8 * DIGIT_BYTES; shift += 8) {
+    starts.fill(0);
+    for (let at = 0; at < digits.length; at++) starts[1 + ((digits[at]! >> shift) & 0xff)]!++;
+    for (let byte = 1; byte < starts.length; byte++) starts[byte]! += starts[byte - 1]!;
+    for (let at = 0; at < places.length; at++)
+      sorted[starts[(digits[places[at]!]! >> shift) & 0xff]!++] = places[at]!;
+    [places, sorted] = [sorted, places];
+  }
+  return places;
 }

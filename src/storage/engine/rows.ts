@@ -25,34 +25,13 @@ export function getNow(engine: Pick<Engine, 'getNow'>, key: Buffer, options?: Re
   return engine.getNow === undefined ? NOT_READY : engine.getNow(key, options);
 }
 
-/** Calls `Engine.getManyNow` if the engine has it, and otherwise reads one row after another. */
-export function getManyNow(
-  engine: Pick<Engine, 'getNow' | 'getManyNow'>,
-  keys: readonly Buffer[],
-  options?: ReadOptions,
-): Iterable<Buffer | undefined> {
-  if (engine.getManyNow !== undefined) return engine.getManyNow(keys, options);
-  const values: (Buffer | undefined)[] = [];
-  for (const key of keys) {
-    const value = getNow(engine, key, options);
-    if (value === NOT_READY) break;
-    values.push(value);
-  }
-  return values;
-}
-
-/** Like `getManyNow`, for one row. It leaves errors to the read that follows `NOT_READY`. */
-export function tryBorrowRow(
-  engine: Pick<Engine, 'getNow' | 'getManyNow'>,
-  key: Buffer,
-  options?: ReadOptions,
-): InlineRead {
+/** Like `getNow`, but leaves errors to the read that follows `NOT_READY`. */
+export function tryGetNow(engine: Pick<Engine, 'getNow'>, key: Buffer, options?: ReadOptions): InlineRead {
   try {
-    for (const value of getManyNow(engine, [key], options)) return value;
+    return getNow(engine, key, options);
   } catch {
-    // Same as a row that is not ready.
+    return NOT_READY;
   }
-  return NOT_READY;
 }
 
 /** Returns the smallest key that is greater than `key`. */

@@ -29,12 +29,14 @@ export class BlockCursor {
   private valueStart = 0;
   private valueEnd = 0;
   private entriesEnd = 0;
+  private restarts = 0;
   private position = 0;
 
   /** Moves to before the first entry of a block whose checksum has been verified. */
-  open(block: Buffer): this {
+  open(block: Buffer, length = block.length): this {
     this.block = block;
-    this.entriesEnd = block.length - 4 - 4 * readUint32(block, block.length - 4);
+    this.restarts = readUint32(block, length - 4);
+    this.entriesEnd = length - 4 - 4 * this.restarts;
     if (!(this.entriesEnd >= 0)) throw new CorruptionError('block is truncated');
     if (this.key.length > KEY_BYTES_KEPT) this.key = Buffer.allocUnsafeSlow(KEY_BYTES_KEPT);
     this.valueEnd = 0;
@@ -82,7 +84,7 @@ export class BlockCursor {
   private seekRestart(wanted: Buffer): void {
     const { block, entriesEnd } = this;
     let low = 0;
-    for (let high = readUint32(block, block.length - 4) - 1; low < high; ) {
+    for (let high = this.restarts - 1; low < high; ) {
       const middle = (low + high + 1) >> 1;
       this.position = readUint32(block, entriesEnd + 4 * middle) + 1;
       const length = this.varint();

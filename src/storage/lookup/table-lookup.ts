@@ -15,9 +15,11 @@ import { FileReader, type InlinePolicy } from '../file-reader.js';
 import type { Files } from '../files.js';
 import { LiveTables, type Run } from './live-tables.js';
 import { RecentKeys } from './recent-keys.js';
-import { DELETED, type Search, type TableRead } from './table.js';
+import { DELETED, type Table, type TableSource } from './table.js';
 
 type Value = Buffer | undefined;
+
+const READ_AROUND_BYTES = 16 * 1024;
 
 export interface TableUpdate {
   /** The memory of the `RecentKeys`. It stays the same until the database is closed. */
@@ -55,13 +57,7 @@ export class TableLookup {
   getNow(key: Buffer): Lookup {
     const hash = filterHashOf(key);
     if (this.isRecent(hash)) return ASK_DATABASE;
-    const search = searchRuns(this.tables.runs, key, hash);
-    for (let step = search.next(); ; ) {
-      if (step.done) return step.value;
-      const bytes = this.readNow(step.value);
-      if (bytes === undefined) return ASK_DATABASE;
-      step = resume(search, step.value, bytes);
-    }
+    return searchRuns(this.tables.runs, key, hash, this.readNow);
   }
 
   /**
@@ -76,14 +72,21 @@ export class TableLookup {
     const hashes = keys.map(filterHashOf);
     const isRecent = hashes.map((hash) => this.isRecent(hash));
     const recentKeys = keys.filter((_, at) => isRecent[at]);
-    const [recent, ...found] = await Promise.all([
-      recentKeys.length === 0 ? [] : readDatabase(recentKeys),
-      ...keys.map((key, at) =>
-        isRecent[at]
-          ? undefined
-          : this.finish(searchRuns(this.tables.runs, key, hashes[at]!), readInline).catch(catchCorruption),
-      ),
-    ]);
+    const pending: Promise<unknown>[] = [];
+    const found = keys.map((key, at): Lookup | Error => {
+      if (isRecent[at]) return undefined;
+      const inline = readInline(() => ({ row: this.tryGetNow(key, hashes[at]!) }));
+      if (inline !== undefined) return inline.row;
+      pending.push(
+        this.get(key, hashes[at]!)
+          .catch(catchCorruption)
+          .then((row) => {
+            found[at] = row;
+          }),
+      );
+      return undefined;
+    });
+    const [recent] = await Promise.all([recentKeys.length === 0 ? [] : readDatabase(recentKeys), ...pending]);
     if (found.includes(ASK_DATABASE))
       return (await readDatabase(keys)).map((row, at) => (found[at] instanceof Error ? found[at] : row));
     let taken = 0;
@@ -99,44 +102,63 @@ export class TableLookup {
     return this.isClosed || this.recentKeys === undefined || this.recentKeys.mayContain(hash);
   }
 
-  private async finish(search: Search<Value>, readInline: InlinePolicy): Promise<Lookup> {
-    for (let step = search.next(); ; ) {
-      if (step.done) return step.value;
-      const read = step.value;
-      // A read would open the file again, and keep its disk space in use.
-      if (this.isClosed || !this.tables.has(read.table)) return ASK_DATABASE;
-      const bytes =
-        readInline(() => this.readNow(read)) ??
-        (await this.files.read(read.table.number, read.offset, read.length).catch(() => undefined));
-      if (bytes === undefined) return ASK_DATABASE;
-      step = resume(search, read, bytes);
+  private tryGetNow(key: Buffer, hash: number): Lookup | Error {
+    try {
+      return searchRuns(this.tables.runs, key, hash, this.readAround);
+    } catch (error) {
+      return catchCorruption(error);
     }
   }
 
-  private readNow({ table, offset, length }: TableRead): Buffer | undefined {
+  /** Reads through the thread pool, and repeats the search after each read. */
+  private async get(key: Buffer, hash: number): Promise<Lookup> {
+    const { runs } = this.tables;
+    const fetched = new Map<string, Buffer>();
+    const fetching: Promise<unknown>[] = [];
+    const source: TableSource = (table, offset, length) => {
+      // A read would open the file again, and keep its disk space in use.
+      if (this.isClosed || !this.tables.has(table)) return undefined;
+      const place = `${table.number} ${offset}`;
+      const bytes = fetched.get(place);
+      if (bytes === undefined)
+        fetching.push(this.files.read(table.number, offset, length).then((read) => fetched.set(place, read)));
+      return bytes;
+    };
+    for (;;) {
+      const found = searchRuns(runs, key, hash, source);
+      if (found !== ASK_DATABASE || !(await fetching.pop()?.catch(() => false))) return found;
+    }
+  }
+
+  /** For reads that probably go to the disk. It costs the disk little more, and fills the page cache several times as fast. */
+  private readonly readAround: TableSource = (table, offset, length, into) => {
+    const lead = offset % READ_AROUND_BYTES;
+    const bytes = this.readNow(table, offset - lead, Math.max(READ_AROUND_BYTES, lead + length), into);
+    // A bad sector may belong to a neighbor.
+    return bytes?.subarray(lead, lead + length) ?? this.readNow(table, offset, length, into);
+  };
+
+  private readonly readNow: TableSource = (table, offset, length, into) => {
     try {
-      return this.files.readNow(table.number, offset, length, 0, true);
+      return this.files.readNow(table.number, offset, length, true, into);
     } catch {
       return undefined;
     }
-  }
+  };
 }
 
-function* searchRuns(runs: readonly Run[], key: Buffer, hash: number): Search<Value> {
-  for (let at = 0; at < runs.length; at++) {
-    const table = runs[at]!.find(key);
-    if (table === undefined || !table.mayContain(key, hash)) continue;
-    const found = yield* table.search(key);
-    if (found !== undefined) return found === DELETED ? undefined : found;
-  }
-  return undefined;
-}
-
-function resume(search: Search<Value>, read: TableRead, bytes: Buffer): IteratorResult<TableRead, Value> {
+function searchRuns(runs: readonly Run[], key: Buffer, hash: number, source: TableSource): Lookup {
+  let table: Table | undefined;
   try {
-    return search.next(bytes);
+    for (let at = 0; at < runs.length; at++) {
+      table = runs[at]!.find(key);
+      const found = table?.search(key, hash, source);
+      if (typeof found === 'object') return found;
+      if (found !== undefined) return found === DELETED ? undefined : ASK_DATABASE;
+    }
+    return undefined;
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error;
-    throw new CorruptionError(`${tableFileName(read.table.number)}: ${error.message}`);
+    throw new CorruptionError(`${tableFileName(table!.number)}: ${error.message}`);
   }
 }

@@ -1,11 +1,11 @@
 /**
- * Looks up keys in one table file of LevelDB (`table_format.md`). It does no I/O: a search yields each read that it
- * needs, and is resumed with the bytes. The checksum of every block is verified.
+ * Looks up keys in one table file of LevelDB (`table_format.md`). It does no I/O itself: a search that cannot get
+ * the bytes that it needs gives up, and may be repeated. The checksum of every block is verified.
  *
  * The index is loaded by the first search. The Bloom filters take three times as much memory, so they are loaded only if
  * searches often miss. In the last level, which holds nine tenths of the keys, that is rarely the case.
  */
-import { ByteWriter } from '../../util/bytes.js';
+import { ByteWriter, Slicer } from '../../util/bytes.js';
 import { CorruptionError, catchCorruption } from '../corruption.js';
 import { blockMayContain } from '../engine/level-filter.js';
 import {
@@ -13,26 +13,23 @@ import {
   FOOTER_BYTES,
   findFilterBlock,
   readFooter,
+  SNAPPY,
   TRAILER_BYTES,
   unpackBlock,
+  verifyBlock,
 } from '../engine/level-format.js';
 import { type TableInfo, userKey } from '../engine/level-manifest.js';
 import { BlockCursor } from './block-cursor.js';
 import { SortedKeys } from './sorted-keys.js';
 
-export interface TableRead {
-  readonly table: Table;
-  readonly offset: number;
-  readonly length: number;
-}
-
-/** The bytes with which a search is resumed need to be valid only until it yields again. */
-export type Search<Result> = Generator<TableRead, Result, Buffer>;
+/** Returns undefined if the bytes are not available now. They are valid until the next read with the same `into`. */
+export type TableSource = (table: Table, offset: number, length: number, into?: Slicer) => Buffer | undefined;
 
 export const DELETED = 'deleted';
+export const UNAVAILABLE = 'unavailable';
 
-/** The filters are loaded once the misses exceed this share of the hits by `MISSES_MAX`. */
-const MISSES_PER_HIT = 1 / 16;
+/** The filters are loaded once the misses exceed one for this many hits by `MISSES_MAX`. */
+const HITS_PER_MISS = 16;
 const MISSES_MAX = 4;
 const NO_FILTERS = Buffer.alloc(0);
 
@@ -46,10 +43,11 @@ interface Index {
 
 /** The data block that was read last. The pages of a collection are neighbors, so they often share it. */
 const latest = { table: undefined as Table | undefined, offset: 0, cursor: new BlockCursor() };
-const scratch = Buffer.allocUnsafeSlow(16 * 1024);
+const storedBlock = new Slicer(Buffer.allocUnsafeSlow(32 * 1024));
+const unpackedBlock = Buffer.allocUnsafeSlow(16 * 1024);
 
 function scratchFor(bytes: number): Buffer {
-  return bytes <= scratch.length ? scratch : Buffer.allocUnsafeSlow(bytes);
+  return bytes <= unpackedBlock.length ? unpackedBlock : Buffer.allocUnsafeSlow(bytes);
 }
 
 export class Table {
@@ -60,6 +58,7 @@ export class Table {
   private readonly fileBytes: number;
   private index: Index | undefined;
   private filters: Buffer | undefined;
+  /** A miss adds `HITS_PER_MISS`, and a hit subtracts one. */
   private misses = 0;
   wasRecentlyUsed = false;
 
@@ -75,34 +74,32 @@ export class Table {
     this.fileBytes = info.bytes;
   }
 
-  /** Returns false if the key is known to be absent. This saves creating a search for most tables. */
-  mayContain(key: Buffer, filterHash: number): boolean {
-    const { index, filters } = this;
-    this.wasRecentlyUsed = true;
-    if (index === undefined || filters === undefined || filters === NO_FILTERS) return true;
-    return blockMayContain(filters, index.handles[2 * index.separators.countBelow(key)]!, filterHash);
-  }
-
   /** Returns a copy of the newest version of the key, or undefined if the table has none. */
-  *search(key: Buffer): Search<Buffer | typeof DELETED | undefined> {
-    const index = this.index ?? (yield* this.loadIndex());
+  search(
+    key: Buffer,
+    filterHash: number,
+    source: TableSource,
+  ): Buffer | typeof DELETED | typeof UNAVAILABLE | undefined {
+    this.wasRecentlyUsed = true;
+    const index = this.index ?? this.loadIndex(source);
+    if (index === undefined) return UNAVAILABLE;
     const block = index.separators.countBelow(key);
     const offset = index.handles[2 * block]!;
-    if (latest.table !== this || latest.offset !== offset) {
-      const handle = { offset, size: index.handles[2 * block + 1]! };
-      const stored = yield this.readOf(handle);
-      latest.table = undefined;
-      latest.cursor.open(unpackBlock(stored, handle, scratchFor));
-      latest.table = this;
-      latest.offset = offset;
-    }
+    const { filters = NO_FILTERS } = this;
+    if (filters !== NO_FILTERS && !blockMayContain(filters, offset, filterHash)) return undefined;
+    const isOpen = latest.table === this && latest.offset === offset;
+    if (!isOpen && !this.openBlock({ offset, size: index.handles[2 * block + 1]! }, source))
+      return UNAVAILABLE;
     const { cursor } = latest;
     if (cursor.find(key)) {
-      this.misses = Math.max(0, this.misses - MISSES_PER_HIT);
+      if (this.misses > 0) this.misses--;
       return cursor.isDeletion ? DELETED : cursor.copyValue();
     }
-    if (++this.misses >= MISSES_MAX && this.filters === undefined) yield* this.loadFilters(index);
-    return undefined;
+    if (this.filters !== undefined) return undefined;
+    this.misses += HITS_PER_MISS;
+    return this.misses < MISSES_MAX * HITS_PER_MISS || this.loadFilters(index, source)
+      ? undefined
+      : UNAVAILABLE;
   }
 
   /** Frees the memory of the index and the filters. */
@@ -116,27 +113,48 @@ export class Table {
     return index === undefined ? 0 : index.separators.bytes + index.handles.byteLength + filters.length;
   }
 
-  private *loadIndex(): Search<Index> {
-    const footer = yield { table: this, offset: this.fileBytes - FOOTER_BYTES, length: FOOTER_BYTES };
+  private openBlock(handle: BlockHandle, source: TableSource): boolean {
+    latest.table = undefined;
+    const stored = this.read(handle, source, storedBlock);
+    if (stored === undefined) return false;
+    if (stored[handle.size] === SNAPPY) latest.cursor.open(unpackBlock(stored, handle, scratchFor));
+    else {
+      verifyBlock(stored, handle);
+      latest.cursor.open(stored, handle.size);
+    }
+    latest.table = this;
+    latest.offset = handle.offset;
+    return true;
+  }
+
+  private loadIndex(source: TableSource): Index | undefined {
+    const footer = source(this, this.fileBytes - FOOTER_BYTES, FOOTER_BYTES);
+    if (footer === undefined) return undefined;
     const [metaIndex, handle] = readFooter(footer);
-    const stored = yield this.readOf(handle);
-    // Another search may have been faster.
-    if (this.index !== undefined) return this.index;
+    const stored = this.read(handle, source);
+    if (stored === undefined) return undefined;
     const index = parseIndex(unpackBlock(stored, handle), metaIndex);
     this.keep(index, undefined);
     return index;
   }
 
   /** The table is readable without its filters, so their corruption is left to the scrub. */
-  private *loadFilters(index: Index): Search<void> {
-    this.filters = NO_FILTERS;
+  private loadFilters(index: Index, source: TableSource): boolean {
+    let filters: Buffer = NO_FILTERS;
     try {
-      const handle = findFilterBlock(unpackBlock(yield this.readOf(index.metaIndex), index.metaIndex));
-      const filters = handle && unpackBlock(yield this.readOf(handle), handle, Buffer.allocUnsafeSlow);
-      if (this.index === index) this.keep(index, filters ?? NO_FILTERS);
+      const metaIndex = this.read(index.metaIndex, source);
+      if (metaIndex === undefined) return false;
+      const handle = findFilterBlock(unpackBlock(metaIndex, index.metaIndex));
+      if (handle !== undefined) {
+        const stored = this.read(handle, source);
+        if (stored === undefined) return false;
+        filters = unpackBlock(stored, handle, Buffer.allocUnsafeSlow);
+      }
     } catch (error) {
       catchCorruption(error);
     }
+    if (this.index === index) this.keep(index, filters);
+    return true;
   }
 
   private keep(index: Index | undefined, filters: Buffer | undefined): void {
@@ -145,10 +163,10 @@ export class Table {
     this.onResized(this, this.memoryBytes - bytesBefore);
   }
 
-  private readOf({ offset, size }: BlockHandle): TableRead {
+  private read({ offset, size }: BlockHandle, source: TableSource, into?: Slicer): Buffer | undefined {
     if (offset + size + TRAILER_BYTES > this.fileBytes)
       throw new CorruptionError(`block at offset ${offset} extends beyond the end of the table file`);
-    return { table: this, offset, length: size + TRAILER_BYTES };
+    return source(this, offset, size + TRAILER_BYTES, into);
   }
 }
 

@@ -11,7 +11,7 @@ import {
 import type { DatabaseOwner } from '../engine/level-engine.js';
 import { PackedBatch, Slabs } from '../engine/packed-batch.js';
 import { sortRows } from '../engine/row-sort.js';
-import { tryBorrowRow } from '../engine/rows.js';
+import { tryGetNow } from '../engine/rows.js';
 import type { InlinePolicy } from '../file-reader.js';
 import type { ValueLogOwner } from '../values/options.js';
 import { Channel, type Port } from './channel.js';
@@ -95,7 +95,7 @@ export class EngineServer implements ThreadCalls {
   }
 
   private tryReadInline(key: Buffer, options: ReadOptions | undefined, slabs: Slabs): boolean {
-    const value = this.readInline(() => ({ row: tryBorrowRow(this.engine, key, options) }));
+    const value = this.readInline(() => ({ row: tryGetNow(this.engine, key, options) }));
     if (value === undefined || value.row === NOT_READY) return false;
     slabs.addRow(NO_KEY, value.row);
     return true;
@@ -129,8 +129,7 @@ export class EngineServer implements ThreadCalls {
 
   /** Copies the rows, so that the message dies young. */
   addRows(rows: Uint8Array): void {
-    this.batch.reserve(rows.length).set(rows, this.batch.used);
-    this.batch.used += rows.length;
+    this.batch.addRows(rows);
   }
 
   discardRows(): void {

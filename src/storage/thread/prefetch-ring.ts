@@ -19,6 +19,7 @@ const [STATE, KEY_BYTES, IS_HEAD_ONLY, VALUE_BYTES] = [0, 1, 2, 3];
 const HEADER_BYTES = 16;
 const CELL_WORDS = CELL_BYTES / 4;
 const NO_ROW = -1;
+const SHORT_VALUE_BYTES = 256;
 /** The words after the last cell. */
 const [IS_SERVED, ENQUEUED] = [CELLS * CELL_WORDS, CELLS * CELL_WORDS + 1];
 
@@ -65,7 +66,7 @@ export class PrefetchRing {
   setValue(cell: number, value: Buffer | undefined): boolean {
     const start = this.valueStart(cell);
     if (start + (value?.length ?? 0) > (cell + 1) * CELL_BYTES) return false;
-    if (value !== undefined) this.slicer.bytes.set(value, start);
+    if (value !== undefined) copyToShared(value, this.slicer.bytes, start);
     this.words[cell * CELL_WORDS + VALUE_BYTES] = value?.length ?? NO_ROW;
     return true;
   }
@@ -98,4 +99,10 @@ export class PrefetchRing {
   private valueStart(cell: number): number {
     return cell * CELL_BYTES + HEADER_BYTES + this.words[cell * CELL_WORDS + KEY_BYTES]!;
   }
+}
+
+/** `set` writes shared memory one byte at a time, whereas `fill` has a higher fixed cost. */
+function copyToShared(bytes: Buffer, out: Buffer, start: number): void {
+  if (bytes.length <= SHORT_VALUE_BYTES) out.set(bytes, start);
+  else out.fill(bytes, start, start + bytes.length);
 }

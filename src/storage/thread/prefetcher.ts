@@ -5,12 +5,12 @@
  * A result reflects every write that had resolved when its key was queued, so the host discards all results whenever a
  * write resolves. The thread drops a read that fails, and the host then runs into the same error.
  */
-import { type Engine, NOT_READY, type ReadOptions } from '../engine/engine.js';
+import { type Engine, type InlineRead, NOT_READY, type ReadOptions } from '../engine/engine.js';
 import { filterHashOf } from '../engine/level-filter.js';
-import { getManyNow, tryBorrowRow } from '../engine/rows.js';
+import { getNow, tryGetNow } from '../engine/rows.js';
 import { CELLS, FREE, KEY_BYTES_MAX, PrefetchRing, QUEUED, READY, RUNNING } from './prefetch-ring.js';
 
-type Reader = Pick<Engine, 'getNow' | 'getManyNow'>;
+type Reader = Pick<Engine, 'getNow'>;
 
 /** Waking the thread costs the host about as much as two reads. */
 const WAKE_KEYS_MIN = 8;
@@ -62,24 +62,12 @@ export class Prefetcher {
     this.firstAwaited = this.nextNumber;
   }
 
-  /** Implements `Engine.getManyNow`. */
-  *getManyNow(keys: readonly Buffer[], options?: ReadOptions): Iterable<Buffer | undefined> {
-    const cells = keys.map((key) => this.find(key, options));
-    const isLeftToHost = (cell: number): boolean => cell === NO_CELL || this.ring.stateOf(cell) === FREE;
+  getNow(key: Buffer, options?: ReadOptions): InlineRead {
+    const cell = this.find(key, options);
     this.keysSinceRead = 0;
-    for (let at = 0; at < keys.length; ) {
-      if (cells[at] !== NO_CELL && this.isReadyOrSteal(cells[at]!)) {
-        yield this.ring.valueOf(cells[at++]!);
-        continue;
-      }
-      let end = at + 1;
-      while (end < keys.length && isLeftToHost(cells[end]!)) end++;
-      for (const value of getManyNow(this.reader, keys.slice(at, end), options)) {
-        at++;
-        yield value;
-      }
-      if (at < end) return;
-    }
+    return cell !== NO_CELL && this.isReadyOrSteal(cell)
+      ? this.ring.valueOf(cell)
+      : getNow(this.reader, key, options);
   }
 
   private find(key: Buffer, options: ReadOptions | undefined): number {
@@ -119,7 +107,7 @@ export class PrefetchServer {
       const cell = this.visited & (CELLS - 1);
       this.visited = (this.visited + 1) | 0;
       if (ring.dequeue(cell, RUNNING) !== QUEUED) continue;
-      const value = tryBorrowRow(this.reader, ring.keyOf(cell), ring.isHeadOnly(cell) ? HEAD_ONLY : WHOLE);
+      const value = tryGetNow(this.reader, ring.keyOf(cell), ring.isHeadOnly(cell) ? HEAD_ONLY : WHOLE);
       ring.finish(cell, value !== NOT_READY && ring.setValue(cell, value));
       if (++reads === READS_PER_TURN) return void setImmediate(this.run);
     }

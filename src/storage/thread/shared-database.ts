@@ -6,8 +6,9 @@
  * remain. The host therefore opens it first and closes it last, so that a crash of the thread leaves it intact.
  */
 import { ClassicLevel } from 'classic-level';
-import { verifyChecksum } from '../engine/checksum-engine.js';
+import { type InlineRead, NOT_READY } from '../engine/engine.js';
 import { type Database, type DatabaseOptions, type DatabaseOwner, UNCACHED } from '../engine/level-engine.js';
+import { verifyChecksum } from '../engine/row-checksum.js';
 import { ASK_DATABASE, TableLookup, type TableUpdate } from '../lookup/table-lookup.js';
 import { nodeFiles } from '../node-files.js';
 
@@ -33,14 +34,11 @@ export class SharedDatabase implements DatabaseOwner {
     this.lookup?.update(update);
   }
 
-  getManyNow(keys: readonly Buffer[]): readonly (Buffer | undefined)[] {
-    const { database, lookup } = this;
-    if (database === undefined) return [];
-    return keys.map((key) => {
-      const found = lookup!.getNow(key);
-      const stored = found === ASK_DATABASE ? database._getSync(key, UNCACHED) : found;
-      return stored && verifyChecksum(key, stored);
-    });
+  getNow(key: Buffer): InlineRead {
+    if (this.database === undefined) return NOT_READY;
+    const found = this.lookup!.getNow(key);
+    const stored = found === ASK_DATABASE ? this.database._getSync(key, UNCACHED) : found;
+    return stored && verifyChecksum(key, stored);
   }
 
   async close(): Promise<void> {

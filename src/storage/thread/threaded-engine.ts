@@ -57,7 +57,7 @@ class ThreadedEngine implements Engine {
   private readonly channel: Channel<ThreadCalls>;
   private readonly database: SharedDatabase;
   private readonly valueFiles: FileReader;
-  private readonly inline: InlineReader;
+
   private readonly prefetcher: Prefetcher;
   /** Resolves when all earlier batches have been sent, so that writes keep their order. */
   private sent: Promise<unknown> = Promise.resolve();
@@ -73,8 +73,8 @@ class ThreadedEngine implements Engine {
   ) {
     this.database = new SharedDatabase(deps.path);
     this.valueFiles = new FileReader(deps.files, valueFilePath);
-    this.inline = new InlineReader(deps.layout, this.database, this.valueFiles);
-    this.prefetcher = new Prefetcher(this.inline, () => this.channel.notify('prefetch'));
+    const inline = new InlineReader(deps.layout, this.database, this.valueFiles);
+    this.prefetcher = new Prefetcher(inline, () => this.channel.notify('prefetch'));
     this.channel = new Channel(thread, this.hostCalls());
     thread.on('error', (cause) => this.onThreadFailed(`failed: ${cause.stack ?? cause}`));
     thread.on('exit', (code) => this.onThreadFailed(`exited with code ${code}`));
@@ -95,11 +95,7 @@ class ThreadedEngine implements Engine {
   }
 
   getNow(key: Buffer, options?: ReadOptions): InlineRead {
-    return this.inline.getNow(key, options);
-  }
-
-  getManyNow(keys: readonly Buffer[], options?: ReadOptions): Iterable<Buffer | undefined> {
-    return this.prefetcher.getManyNow(keys, options);
+    return this.prefetcher.getNow(key, options);
   }
 
   prefetch(key: Buffer, options?: ReadOptions): void {

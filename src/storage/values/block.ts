@@ -16,7 +16,7 @@
  * written to or read from the wrong place therefore fails verification.
  */
 import { crc32c } from '@node-rs/crc32';
-import { allocateShortLived, ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { allocateShortLived, ByteReader, ByteWriter, FormatError, sliceOf } from '../../util/bytes.js';
 import { CorruptionError } from '../corruption.js';
 import type { Slabs } from '../engine/packed-batch.js';
 import { compressedBytesMax, compressSnappy, decompressSnappy } from '../snappy.js';
@@ -81,7 +81,10 @@ export class BlockEncoder {
     slab[start + BLOCK_HEADER_BYTES] = 0;
     out.used = compressSnappy(rows, slab, start + BLOCK_HEADER_BYTES + 1);
     slab.writeUInt32BE(out.used - start, start + CHECKSUM_BYTES);
-    slab.writeUInt32BE(crc32c(slab.subarray(start + CHECKSUM_BYTES, out.used), seedOf(location)), start);
+    slab.writeUInt32BE(
+      crc32c(sliceOf(slab, start + CHECKSUM_BYTES, out.used - start - CHECKSUM_BYTES), seedOf(location)),
+      start,
+    );
     return out.used - start;
   }
 }
@@ -100,7 +103,7 @@ export class Block {
   ) {
     const isValid =
       bytes.length > BLOCK_HEADER_BYTES &&
-      crc32c(bytes.subarray(CHECKSUM_BYTES), seedOf(location)) === bytes.readUInt32BE(0);
+      crc32c(sliceOf(bytes, CHECKSUM_BYTES), seedOf(location)) === bytes.readUInt32BE(0);
     if (!isValid) throw corruptBlock(location, 'checksum mismatch');
   }
 

@@ -7,7 +7,7 @@ import type { EngineBatch, EngineWrite } from '../engine/engine.js';
 import { PackedBatch, Slabs } from '../engine/packed-batch.js';
 import { BlockEncoder } from './block.js';
 import type { RowLayout, ValueLogSettings } from './options.js';
-import { encodePointer, escapeValue, sampleRow } from './tree-rows.js';
+import { addPointerRow, escapeValue, sampleRow } from './tree-rows.js';
 
 /** A read decompresses the rows that precede its own, so a block of small values is closed before it is full. */
 const BLOCK_ROWS_MAX = 8;
@@ -105,7 +105,7 @@ export class SeparatedBatch {
       if (value === undefined || position === IN_TREE) tree.addRow(key, value);
       else {
         const pointer = { file, offset, blockBytes, position, valueBytes: value.length };
-        tree.addRow(key, encodePointer(pointer, value, this.layout.headBytes(key, value)));
+        addPointerRow(tree, key, pointer, value, this.layout.headBytes(key, value));
       }
     }
     tail.offset += blockBytes;

@@ -15,8 +15,9 @@
  *   progress  u32 0 | u8 0xf1 | u32 0                       ->  varint next file | next key to migrate, if any
  *   sample    u32 0 | u8 0xf2 | key | u32 file | u32 offset ->  varint bytes that the sample represents
  */
-import { ByteReader, ByteWriter, u32 } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, sliceOf, u32, writeVarint32 } from '../../util/bytes.js';
 import type { EngineRange, EngineWrite } from '../engine/engine.js';
+import { ROW_HEADER_BYTES, type Slabs, writeRowHeader } from '../engine/packed-batch.js';
 import type { BlockLocation, ValueExtent } from './block.js';
 
 const MARKER = 0xff;
@@ -24,19 +25,33 @@ const [ESCAPED, LEGACY_POINTER, POINTER] = [0, 1, 2];
 const ESCAPE = Buffer.from([MARKER, ESCAPED]);
 const LEGACY_POINTER_BYTES = 19;
 const POINTER_VARINTS = 5;
+const POINTER_BYTES_MAX = 2 + 5 * POINTER_VARINTS;
 
 export interface ValuePointer extends BlockLocation, ValueExtent {
   readonly blockBytes: number;
 }
 
-const encoded = new ByteWriter();
-
-/** Encodes the pointer to a value. The result is valid until the next call. */
-export function encodePointer(pointer: ValuePointer, value: Buffer, headBytes: number): Buffer {
-  encoded.u8(MARKER).u8(POINTER).varint(pointer.file).varint(pointer.offset).varint(pointer.blockBytes);
-  encoded.varint(pointer.position).varint(pointer.valueBytes);
-  for (let at = 0; at < Math.min(headBytes, value.length); at++) encoded.u8(value[at]!);
-  return encoded.take();
+/** Appends the row that points to a value. */
+export function addPointerRow(
+  tree: Slabs,
+  key: Buffer,
+  pointer: ValuePointer,
+  value: Buffer,
+  headBytes: number,
+): void {
+  const out = tree.reserve(ROW_HEADER_BYTES + key.length + POINTER_BYTES_MAX + headBytes);
+  const start = tree.used + ROW_HEADER_BYTES + key.length;
+  out.set(key, start - key.length);
+  out[start] = MARKER;
+  out[start + 1] = POINTER;
+  let end = writeVarint32(pointer.file, out, start + 2);
+  end = writeVarint32(pointer.offset, out, end);
+  end = writeVarint32(pointer.blockBytes, out, end);
+  end = writeVarint32(pointer.position, out, end);
+  end = writeVarint32(pointer.valueBytes, out, end);
+  for (let at = 0; at < headBytes && at < value.length; at++) out[end++] = value[at]!;
+  writeRowHeader(out, tree.used, key.length, end - start);
+  tree.used = end;
 }
 
 /** Decodes a stored value if it is a pointer. */
@@ -75,7 +90,7 @@ export function inlinePart(stored: Buffer): Buffer {
   let at = ESCAPE.length;
   if (stored[1] === POINTER)
     for (let left = POINTER_VARINTS; left > 0 && at < stored.length; at++) if (stored[at]! < 128) left--;
-  return stored.subarray(at);
+  return sliceOf(stored, at);
 }
 
 /** The bounds of all keys, and the first key after the range that is reserved for the node. */

@@ -102,10 +102,6 @@ class ValueLogEngine implements Engine {
     return this.inline.getNow(key, options);
   }
 
-  getManyNow(keys: readonly Buffer[], options?: ReadOptions): Iterable<Buffer | undefined> {
-    return this.inline.getManyNow(keys, options);
-  }
-
   getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
     return this.reader.getMany(keys, options);
   }

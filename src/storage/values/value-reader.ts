@@ -11,7 +11,7 @@ import type { Engine, EngineIterator, EngineRange, EngineRow, ReadOptions } from
 import { rangeAfter } from '../engine/rows.js';
 import { INLINE_BYTES_MAX } from '../file-reader.js';
 import { Block, valueFilePath } from './block.js';
-import { isHeadEnough } from './inline-reader.js';
+import { headIfEnough } from './inline-reader.js';
 import type { ValueLogDeps } from './options.js';
 import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
@@ -130,7 +130,7 @@ export class ValueReader {
       const value = stored[at];
       if (value === undefined || !isMarked(value) || !layout.isSeparable(keys[at]!)) continue;
       const pointer = pointers[at];
-      if (pointer === undefined || isHeadEnough(layout, value, options)) {
+      if (pointer === undefined || headIfEnough(layout, value, options) !== undefined) {
         values[at] = inlinePart(value);
         continue;
       }

@@ -123,9 +123,10 @@ export class Loader implements InlinePageLoader {
     state.inlineLoader = this;
     this.filterBuilder = new FilterBuilder(deps.env, state);
     const recordLoads = (headOnly: boolean): RecordLoads =>
-      new RecordLoads((names) => {
+      new RecordLoads(deps.env, async (names) => {
         deps.shared.stats.recordsLoaded += names.length;
-        return state.loadUncached(names, headOnly);
+        await state.loadUncached(names, headOnly);
+        this.trimLater(names.length);
       });
     this.records = recordLoads(false);
     this.recordHeads = recordLoads(true);
@@ -191,6 +192,20 @@ export class Loader implements InlinePageLoader {
   expectRead(key: Buffer): void {
     const name = this.expectedReads.add(key);
     if (name !== undefined && this.deps.shared.pool.inlineReads.wasAllowed) this.state.prefetch(name, false);
+  }
+
+  /**
+   * Like `expectRead`, for a read that can be postponed. If its record must come from the disk, this starts the load. Waiting
+   * for the result costs half as much as a page fault.
+   */
+  prepareRead(key: Buffer): Promise<void> | undefined {
+    const { env, shared } = this.deps;
+    const { inlineReads } = shared.pool;
+    if (inlineReads.wasAllowed || inlineReads.begin(env) !== undefined) return void this.expectRead(key);
+    const name = toKeyName(key);
+    if (this.isCached(name)) return undefined;
+    shared.stats.keysFaulted++;
+    return this.records.loadAhead(name);
   }
 
   /** True if it is worth calling `expectWrite`. In a bulk load it is not, because no key needs to be read. */
@@ -276,11 +291,7 @@ export class Loader implements InlinePageLoader {
       const ready = this.loadRecordsNow(batch, headOnly);
       inlineReads.end(this.deps.env, startedMs, batch.length);
       loaded += ready;
-      if (ready < batch.length) {
-        // The rows after a large or corrupt one were looked up in vain.
-        inlineReads.batchRows = 1;
-        break;
-      }
+      if (ready < batch.length) break;
     }
     return Math.min(loaded, count);
   }

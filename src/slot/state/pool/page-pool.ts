@@ -228,7 +228,7 @@ export class PagePool {
   loadNow(engine: Engine, stateId: number, pageId: PageId, options?: ReadOptions): boolean {
     try {
       const bytes = getNow(engine, pageKey(stateId, pageId.generation, pageId.page), options);
-      if (bytes !== NOT_READY) this.addLoaded(stateId, pageId, bytes);
+      if (bytes !== NOT_READY) this.addLoaded(stateId, pageId, bytes && Buffer.from(bytes));
       return bytes !== NOT_READY;
     } catch {
       return false;

@@ -14,6 +14,8 @@ const NO_PIN = '\u{1ff}';
 interface OwnerPins {
   /** A name occurs once for each time that the owner has pinned it. */
   readonly names: string[];
+  /** How many of the names are in `pinCounts`. */
+  counted: number;
   loads: number;
 }
 
@@ -30,14 +32,18 @@ export class Pins {
   /** Number of pins on each name. */
   private readonly pinCounts = new ChurnMap<string, number>();
   private readonly pageCounts = new PageMap<number>();
+  /** The only owner that may have uncounted names. A log entry usually finishes before anyone asks about them. */
+  private latest: OwnerPins | undefined;
 
   /** Number of distinct pinned names and pages. */
   get size(): number {
-    return this.pinCounts.size + this.pageCounts.size;
+    const { latest } = this;
+    return this.pinCounts.size + this.pageCounts.size + (latest ? latest.names.length - latest.counted : 0);
   }
 
   has(name: string): boolean {
-    return this.pinCounts.has(name);
+    this.countLatest();
+    return this.pinCounts.size > 0 && this.pinCounts.has(name);
   }
 
   hasPage(page: PageId): boolean {
@@ -67,15 +73,24 @@ export class Pins {
     this.addPin(this.pinsOf(owner), name);
   }
 
-  private addPin({ names }: OwnerPins, name: string): void {
-    names.push(name);
-    this.pinCounts.set(name, (this.pinCounts.get(name) ?? 0) + 1);
+  private addPin(pinned: OwnerPins, name: string): void {
+    if (pinned !== this.latest) this.countLatest();
+    this.latest = pinned;
+    pinned.names.push(name);
+  }
+
+  private countLatest(): void {
+    const { latest, pinCounts } = this;
+    while (latest !== undefined && latest.counted < latest.names.length) {
+      const name = latest.names[latest.counted++]!;
+      pinCounts.set(name, (pinCounts.get(name) ?? 0) + 1);
+    }
   }
 
   private pinsOf(owner: object): OwnerPins {
     let pinned = this.byOwner.get(owner);
     if (pinned === undefined) {
-      pinned = { names: [], loads: 0 };
+      pinned = { names: [], counted: 0, loads: 0 };
       this.byOwner.set(owner, pinned);
     }
     return pinned;
@@ -87,7 +102,11 @@ export class Pins {
   }
 
   unpinAll(owner: object): void {
-    for (const name of this.byOwner.get(owner)?.names ?? []) {
+    const pinned = this.byOwner.get(owner);
+    if (pinned === undefined) return;
+    if (pinned === this.latest) this.latest = undefined;
+    for (let at = 0; at < pinned.counted; at++) {
+      const name = pinned.names[at]!;
       const remaining = (this.pinCounts.get(name) ?? 0) - 1;
       if (remaining < 0) invariant(false, 'buffer pool entry was unpinned twice', { name });
       if (remaining === 0) this.pinCounts.delete(name);
