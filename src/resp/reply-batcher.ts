@@ -22,7 +22,7 @@ export interface BatchedClient {
   round: number;
   /** Returns a promise if the request should wait for its data. */
   prepare(): Promise<void> | undefined;
-  readonly process: () => void;
+  process(): void;
   send(): void;
 }
 
@@ -70,7 +70,7 @@ export class ReplyBatcher {
     const loads = received.slice(0, PREPARED_CLIENTS_MAX).map((client) => client.prepare());
     received.forEach((client, at) => {
       if (loads[at] === undefined) client.process();
-      else void loads[at].then(client.process);
+      else void loads[at].then(() => client.process());
     });
     this.isScheduled = false;
     const { waiting } = this;

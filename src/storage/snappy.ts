@@ -14,6 +14,8 @@ const COPY_BYTES_MAX = 64;
 const LONGEST_COPY_TAG = 2 | ((COPY_BYTES_MAX - 1) << 2);
 /** A literal up to this length stores its length in the tag. */
 const SHORT_LITERAL_BYTES_MAX = 60;
+/** Four bytes of length follow this tag. */
+const LONGEST_LITERAL_TAG = 63 << 2;
 /** Shorter runs are copied in a loop, which is faster than creating a view of them. */
 const BULK_COPY_BYTES_MIN = 48;
 const HASH_BITS = 12;
@@ -47,6 +49,15 @@ export function compressSnappy(input: Buffer, out: Buffer, start: number): numbe
     to += bytes;
   }
   return to;
+}
+
+/** Like `compressSnappy`, but stores the input as one literal. It must not be empty. */
+export function storeAsSnappy(input: Buffer, out: Buffer, start: number): number {
+  const tagAt = writeVarint32(input.length, out, start);
+  out[tagAt] = LONGEST_LITERAL_TAG;
+  const to = out.writeUInt32LE(input.length - 1, tagAt + 1);
+  out.set(input, to);
+  return to + input.length;
 }
 
 /** Returns the end of the output, which starts at `length`. */

@@ -82,3 +82,24 @@ test('many clients are served in stages: all requests run before the first reply
   );
   assert.equal(deferred.length, 0, 'the replies need no further iteration');
 });
+
+test('a request that waits for its data does not delay those of other clients', async () => {
+  const processed: number[] = [];
+  let endLoad = () => {};
+  const load = new Promise<void>((resolve) => {
+    endLoad = resolve;
+  });
+  const batcher = new ReplyBatcher(queueMicrotask);
+  for (const [at, result] of [undefined, load, undefined].entries())
+    batcher.afterReads({
+      round: 0,
+      prepare: () => result,
+      process: () => processed.push(at),
+      send: assert.fail,
+    });
+  await Promise.resolve();
+  assert.deepEqual(processed, [0, 2]);
+  endLoad();
+  await load;
+  assert.deepEqual(processed, [0, 2, 1]);
+});

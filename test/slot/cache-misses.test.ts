@@ -215,6 +215,29 @@ test('the engine learns of uncached keys before they are read, unless recent ent
   assert.deepEqual(hints, [cold[4]]);
 });
 
+test('a read that has waited for its record needs no page fault', async () => {
+  const harness = await PoolHarness.create({ inlineReadMicros: 0 });
+  const cold = await harness.insertCold(20);
+  const { faults } = harness.stats;
+  const loads = cold.map((name) => harness.member.slot.loader.prepareRead(Buffer.from(name)));
+  await harness.group.clock.settle(Promise.all(loads).then(() => {}));
+  await harness.read(cold);
+  assert.equal(harness.stats.faults, faults);
+  assert.equal(harness.member.slot.loader.prepareRead(Buffer.from('absent')), undefined);
+});
+
+test('a read does not keep waiting for a record whose load hangs or fails', async () => {
+  const harness = await PoolHarness.create({ inlineReadMicros: 0 });
+  const cold = await harness.insertCold(2);
+  let waitsEnded = 0;
+  for (const getMany of [() => Promise.reject(new Error('corrupt')), () => new Promise<never>(() => {})]) {
+    harness.member.engine.getMany = getMany;
+    void harness.member.slot.loader.prepareRead(Buffer.from(cold.pop()!))!.then(() => waitsEnded++);
+    await harness.group.clock.pass(200);
+  }
+  assert.equal(waitsEnded, 2);
+});
+
 test('a target of 0 disables inline reads', async () => {
   const harness = await PoolHarness.create({ inlineReadMicros: 0 });
   const cold = await harness.insertCold(20);

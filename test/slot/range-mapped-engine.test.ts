@@ -26,6 +26,7 @@ import { ALL_NAMES, isWithin, type Position } from '../../src/slot/model/positio
 import { createGeneration } from '../../src/slot/model/value-body.js';
 import type { Engine, EngineRange } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
+import { PackedBatch } from '../../src/storage/engine/packed-batch.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
 
 const VALUE = Buffer.from('value');
@@ -209,4 +210,27 @@ test('a replaced mapping stays readable until the next mapping is set', async ()
   assert.deepEqual(await rowsIn(engine, stateRange(LEFT)), before);
   engine.setMappings(last, BY_HASH.right);
   assert.equal(await engine.get(rows[0]!), undefined);
+});
+
+test('packed rows stay packed, and are mapped like any others without being changed', async () => {
+  for (const kind of KINDS) {
+    const underlying = new MemoryEngine();
+    const engine = await RangeMappedEngine.open(underlying);
+    engine.setMappings(LEFT, kind.left);
+    const writes = rowsOf(LEFT, kind.left, kind).map((key) => ({ kind: 'put' as const, key, value: VALUE }));
+    const packed = PackedBatch.from(writes);
+    const sent: Buffer[] = [];
+    underlying.write = async (batch) => {
+      for (const part of batch.parts!()) {
+        assert.ok(part instanceof PackedBatch);
+        for (const { key } of part) sent.push(Buffer.from(key));
+      }
+    };
+    await engine.write(packed, { sync: true });
+    assert.deepEqual(
+      sent,
+      writes.map(({ key }) => engine.keyForRead(key)),
+    );
+    assert.deepEqual([...packed], writes);
+  }
 });

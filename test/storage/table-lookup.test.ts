@@ -9,6 +9,7 @@ import type { Engine, EngineWrite } from '../../src/storage/engine/engine.js';
 import { encodeLevelDatabase } from '../../src/storage/engine/level-encoder.js';
 import { type LevelEngineOptions, openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { readManifest, tableFileName } from '../../src/storage/engine/level-manifest.js';
+import { readAllRows, readSteps } from '../../src/storage/engine/rows.js';
 import { SortedKeys } from '../../src/storage/lookup/sorted-keys.js';
 import { ASK_DATABASE, TableLookup } from '../../src/storage/lookup/table-lookup.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
@@ -132,6 +133,44 @@ for (const [name, options] of Object.entries(VARIANTS))
     }
     assert.ok(servedByTables > 1000, `${servedByTables} reads did not need LevelDB`);
   });
+
+for (const [name, options] of Object.entries(VARIANTS))
+  test(`scans match a model, wherever the memtable has rows, ${name}`, async (context) => {
+    const { engine } = await open(context, options);
+    const random = seededRandom(3, name.length);
+    const model = new Map<string, EngineWrite>();
+    for (let round = 1; round <= 120; round++) {
+      // A large batch fills the memtable, so that the next one has only the rows of a few small ones.
+      const batch = rowNumbers(round % 5 === 1 ? 300 : 2).map(() => randomWrite(random));
+      await engine.write(batch, { sync: false });
+      for (const row of batch) model.set(row.key.toString('hex'), row);
+      if (round % 40 === 1) await compactAll(engine);
+      const [from, to] = [randomKey(random), randomKey(random)].sort(Buffer.compare) as [Buffer, Buffer];
+      const expected = [...model.values()]
+        .filter(({ key }) => key.compare(from) >= 0 && key.compare(to) < 0)
+        .sort((a, b) => a.key.compare(b.key))
+        .flatMap((row) => (row.kind === 'put' ? [[row.key, row.value]] : []));
+      const rows = [];
+      for await (const step of readSteps(engine.iterate({ from, to }), 5 + random.below(100)))
+        rows.push(...step);
+      assert.deepEqual(rows, expected);
+    }
+  });
+
+test('a long scan has the memtable flushed, and then needs no iterator of LevelDB', async (context) => {
+  const { engine } = await open(context, { writeBufferBytes: 16 * KIB * KIB });
+  await engine.write(
+    rowNumbers(25_000).map((row) => ({ kind: 'put', key: rowKey(row), value: rowKey(row) })),
+    SYNCED,
+  );
+  const iterators = context.mock.method(databaseOf(engine), 'iterator').mock;
+  for (const needsIterator of [true, false]) {
+    await engine.reclaimSpace!('worthwhile');
+    iterators.resetCalls();
+    assert.equal((await readAllRows(engine, { from: rowKey(0), to: rowKey(25_000) })).length, 25_000);
+    assert.equal(iterators.callCount() > 0, needsIterator);
+  }
+});
 
 test('a read of several keys sees all of a concurrent batch or none of it', async (context) => {
   const { engine } = await open(context, { readInline: NEVER_INLINE });

@@ -22,7 +22,7 @@ import { DiskFull } from '../../storage/disk-full.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { EngineReopened } from '../../storage/engine/reopening-engine.js';
 import { invariant } from '../../util/assert.js';
-import { FormatError } from '../../util/bytes.js';
+import { copyIfSmallSlice, FormatError } from '../../util/bytes.js';
 import { plural } from '../../util/plural.js';
 import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import { keyInState, metaKey } from '../model/key-encoding.js';
@@ -129,8 +129,7 @@ export class SnapshotReceiver {
       return this.cancel(`unexpected chunk ${sequence} after chunk ${this.sequence}`);
     this.sequence = sequence;
     this.bytes += bytes.length;
-    // Copy the bytes, because the message may be a slice of a much larger buffer.
-    const copy = Buffer.from(bytes);
+    const copy = copyIfSmallSlice(bytes);
     const account = this.deps.env.memory.snapshots;
     const release = (): void => account.add(-copy.length);
     account.add(copy.length);
@@ -158,11 +157,10 @@ export class SnapshotReceiver {
       sequence,
       written,
     });
-    const batch = chunks
-      .flatMap((chunk) => this.rows.add(chunk))
-      .map(({ key, value }): EngineWrite => {
-        return { kind: 'put', key: keyInState(stateId, key), value };
-      });
+    const batch: EngineWrite[] = [];
+    for (const chunk of chunks)
+      for (const { key, value } of this.rows.add(chunk))
+        batch.push({ kind: 'put', key: keyInState(stateId, key), value });
     if (batch.length > 0) await this.deps.engine.write(batch, { sync: true, whenFull: 'reject' });
     this.written = sequence;
     this.lastProgressMs = this.deps.env.monotonicMs();

@@ -93,12 +93,22 @@ export class RowAssembler {
   /** Adds a chunk and returns the rows that it completes. The rows alias the buffered data. */
   add(chunk: Buffer): Row[] {
     this.checksum = crc32c(chunk, this.checksum);
-    this.buffers.push(chunk);
-    this.bytes += chunk.length;
-    if (this.bytes < this.neededBytes) return [];
-    const data = Buffer.concat(this.buffers, this.bytes);
-    const slicer = new Slicer(data);
     const rows: Row[] = [];
+    for (let at = 0; at < chunk.length; ) {
+      // Only a row that spans chunks is copied.
+      const part = chunk.subarray(at, this.bytes === 0 ? chunk.length : at + this.neededBytes - this.bytes);
+      at += part.length;
+      this.buffers.push(part);
+      this.bytes += part.length;
+      if (this.bytes >= this.neededBytes)
+        this.parse(this.bytes === part.length ? part : Buffer.concat(this.buffers, this.bytes), rows);
+    }
+    this.rows += rows.length;
+    return rows;
+  }
+
+  private parse(data: Buffer, rows: Row[]): void {
+    const slicer = new Slicer(data);
     let at = 0;
     for (let end = this.rowEnd(data, at); end <= data.length; end = this.rowEnd(data, at)) {
       const key = slicer.slice(at + HEADER_BYTES, data.readUInt32BE(at));
@@ -109,8 +119,6 @@ export class RowAssembler {
     this.neededBytes = this.rowEnd(data, at) - at;
     this.buffers = [data.subarray(at)];
     this.bytes = data.length - at;
-    this.rows += rows.length;
-    return rows;
   }
 
   /** True if no partial row is buffered. */

@@ -1,3 +1,14 @@
+/**
+ * An `Engine` wrapper that adds a checksum to every value, so that silent data corruption is detected on
+ * read. It appends a four-byte CRC32C, seeded with a hash of the key, and verifies and strips it on every
+ * read. Callers see the values as they wrote them.
+ *
+ * - The checksum covers the key, so a value that turns up under a different key fails verification.
+ * - A missing row cannot be detected here. `storage/engine/level-check.ts` guards against lost data.
+ * - A mismatch throws a `CorruptionError` that names the key. Other rows are unaffected.
+ * - The format version is stored in a row of its own, which is written before any other. Both newer and older
+ *   formats are rejected.
+ */
 import { u32 } from '../../util/bytes.js';
 import {
   EMPTY_ENGINE_STATS,

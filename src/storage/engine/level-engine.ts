@@ -29,6 +29,7 @@ import { isDiskFull } from '../disk-full.js';
 import type { InlinePolicy } from '../file-reader.js';
 import { TableFollower } from '../lookup/table-follower.js';
 import { ASK_DATABASE, TableLookup, type TableUpdate } from '../lookup/table-lookup.js';
+import type { ScanStep } from '../lookup/table-scan.js';
 import { nodeFiles } from '../node-files.js';
 import {
   EMPTY_ENGINE_STATS,
@@ -50,6 +51,7 @@ import {
   type TableOptions,
   tableOptionsFor,
 } from './level-files.js';
+import { FlushPolicy } from './level-flush.js';
 import { DeletedRanges } from './level-reclaim.js';
 import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
 import { TableScrub } from './level-scrub.js';
@@ -122,8 +124,6 @@ const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 const BLOCK_BYTES = 2 * 1024;
 /** Point reads are random, and the buffer pool caches their results, so caching their blocks would be wasted. */
 export const UNCACHED = { fillCache: false, keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
-/** A memtable of at least this size is flushed when writes stop, because size estimates omit it. */
-const IDLE_FLUSH_BYTES_MIN = 4 * 1024 * 1024;
 /** Disk space that a compaction or a reopen needs in addition to the flushed memtable. */
 const HEADROOM_BYTES = 16 * 1024 * 1024;
 const REOPEN_RETRY_MS = 100;
@@ -207,9 +207,7 @@ class LevelEngine implements Engine {
   private onLargeTables: (() => Promise<void>) | undefined;
   /** Bytes written since the last check of the files' sizes. */
   private uncheckedBytes = 0;
-  /** An estimate of the memtable's size. */
-  private unflushedBytes = 0;
-  private hasWrittenSinceReview = false;
+  private readonly memtable = new FlushPolicy();
   private hasLargeValues = false;
   /** Set while the `onLargeTables` callback runs. Writes wait for it. */
   private writePause: Promise<void> | undefined;
@@ -284,7 +282,8 @@ class LevelEngine implements Engine {
       next: async (count) => {
         const remaining = unread;
         if (remaining === undefined) return [];
-        const { rows, isLast } = await this.whenOpen(() => this.snapshots.readStep(remaining, count));
+        const { rows, isLast } = await this.whenOpen(() => this.readStep(remaining, count));
+        this.memtable.onScanned(rows.length);
         unread = isLast || rows.length === 0 ? undefined : rangeAfter(remaining, rows.at(-1)![0]);
         return rows;
       },
@@ -325,9 +324,7 @@ class LevelEngine implements Engine {
   }
 
   private async review(): Promise<void> {
-    const mayFlush = !this.hasWrittenSinceReview && this.unflushedBytes >= IDLE_FLUSH_BYTES_MIN;
-    this.hasWrittenSinceReview = false;
-    if (mayFlush && (await this.hasSpaceToFlush())) await this.flush();
+    if (this.memtable.review() && (await this.hasSpaceToFlush())) await this.flush();
     await this.deleted.startWorthwhilePasses(this.approximateSize);
   }
 
@@ -387,9 +384,27 @@ class LevelEngine implements Engine {
   /** Takes at least one iteration of the event loop, so that a loop of reads cannot starve other work. */
   private async readMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined | Error)[]> {
     const readDatabase = (some: readonly Buffer[]) => this.whenOpen(() => this.snapshots.getMany(some));
-    const rows = await this.lookup.getMany(keys, readDatabase, this.options.readInline ?? ((read) => read()));
+    const rows = await this.lookup.getMany(keys, readDatabase, this.readInline);
     await yieldToEventLoop();
     return rows;
+  }
+
+  /** The table files can serve a step up to the first key that may be in a memtable. */
+  private async readStep(range: EngineRange, count: number): Promise<ScanStep> {
+    if (range.isBackwards || range.keysOnly) return this.snapshots.readStep(range, count);
+    const limit = this.follower.recentPrefixes.limitAfter(range.from);
+    const to = limit !== undefined && limit.compare(range.to) < 0 ? limit : range.to;
+    const step =
+      to === range.from ? undefined : this.lookup.scanNow({ ...range, to }, count, this.readInline);
+    const isLast = step?.isLast === true && to === range.to;
+    if (step === undefined || (step.rows.length === 0 && !isLast))
+      return this.snapshots.readStep(range, count);
+    await yieldToEventLoop();
+    return { rows: step.rows, isLast };
+  }
+
+  private get readInline(): InlinePolicy {
+    return this.options.readInline ?? ((read) => read());
   }
 
   private async whenOpen<Result>(read: () => Promise<Result>): Promise<Result> {
@@ -399,7 +414,7 @@ class LevelEngine implements Engine {
 
   /** Returns the size of the batch. */
   private async encode(batch: EngineBatch, native: NativeBatch): Promise<number> {
-    const before = this.unflushedBytes;
+    const before = this.memtable.bytes;
     native._clear();
     let operations = 0;
     let bytes = 0;
@@ -420,14 +435,13 @@ class LevelEngine implements Engine {
       await yieldToEventLoop();
     }
     this.countWritten(bytes);
-    return this.unflushedBytes - before;
+    return this.memtable.bytes - before;
   }
 
   private countWritten(bytes: number): void {
     this.uncheckedBytes += bytes;
-    this.unflushedBytes += bytes;
+    this.memtable.onWritten(bytes);
     this.deleted.countWritten(bytes);
-    this.hasWrittenSinceReview = true;
   }
 
   private async compact(first: Buffer, last: Buffer): Promise<void> {
@@ -441,11 +455,11 @@ class LevelEngine implements Engine {
   /** Flushes the memtable to a table file, by compacting a range that contains no keys. */
   private async flush(): Promise<void> {
     await this.compact(BEYOND_ALL_KEYS, BEYOND_ALL_KEYS);
-    this.unflushedBytes = 0;
+    this.memtable.bytes = 0;
   }
 
   private async hasSpaceToFlush(): Promise<boolean> {
-    const neededBytes = Math.min(this.unflushedBytes, this.writeBufferBytes) + HEADROOM_BYTES;
+    const neededBytes = Math.min(this.memtable.bytes, this.writeBufferBytes) + HEADROOM_BYTES;
     return (await this.files.freeBytes()) >= neededBytes;
   }
 

@@ -138,6 +138,15 @@ export class PackedBatch implements EngineBatch {
   [Symbol.iterator](): Iterator<EngineWrite> {
     return new PackedIterator(this.slabs);
   }
+
+  lastWrite(): EngineWrite | undefined {
+    const rows = this.slabs.findLast(({ length }) => length > 0);
+    if (rows === undefined) return undefined;
+    const slab = sliceOf(rows, 0);
+    let at = 0;
+    while (at + rowBytesAt(slab, at) < slab.length) at += rowBytesAt(slab, at);
+    return writeAt(new Slicer(slab), at);
+  }
 }
 
 /** Unlike a generator, this is inlined into the loop that uses it. */
@@ -158,13 +167,6 @@ class PackedIterator implements Iterator<EngineWrite> {
     this.at += rowBytesAt(slab.bytes, at);
     return { done: false, value: writeAt(slab, at) };
   }
-}
-
-export function lastWriteOf(batch: EngineBatch): EngineWrite | undefined {
-  let last: EngineWrite | undefined;
-  for (const write of batch instanceof PackedBatch ? new PackedBatch(batch.slabs.slice(-1)) : batch)
-    last = write;
-  return last;
 }
 
 /** Yields the packed rows of a batch. Each step reuses `slab`, unless it is a single larger row. */

@@ -29,7 +29,7 @@ import {
   type ReclaimScope,
   type WriteOptions,
 } from './engine.js';
-import { lastWriteOf } from './packed-batch.js';
+import { PackedBatch } from './packed-batch.js';
 import { getNow } from './rows.js';
 
 export interface ReopeningEngineDeps {
@@ -94,8 +94,6 @@ class ReopeningEngine implements Engine {
     while (!(await this.tryWrite(batch, options))) {
       if (options.whenFull === 'reject') throw new DiskFull('the disk is full');
     }
-    const last = options.sync ? lastWriteOf(batch) : undefined;
-    if (last !== undefined) this.lastSyncedWrite = toLastSyncedWrite(last);
   }
 
   iterate(range: EngineRange): EngineIterator {
@@ -167,7 +165,10 @@ class ReopeningEngine implements Engine {
     return this.runExclusive(async () => {
       if (this.recovering !== undefined) return false;
       try {
-        await this.engine.write(batch, options);
+        const packed = PackedBatch.from(batch);
+        await this.engine.write(packed, options);
+        const last = options.sync ? packed.lastWrite() : undefined;
+        if (last !== undefined) this.lastSyncedWrite = toLastSyncedWrite(last);
         return true;
       } catch (error) {
         if (!isDiskFull(error)) throw error;

@@ -22,7 +22,7 @@ export class BlockCursor {
   key = Buffer.allocUnsafeSlow(KEY_BYTES_KEPT);
   /** The length of the key without its tag. */
   keyBytes = 0;
-  /** Set by `find`. */
+
   isDeletion = false;
   private block: Buffer = this.key;
   private sharedBytes = 0;
@@ -51,6 +51,7 @@ export class BlockCursor {
     if (length > this.key.length) this.key = Buffer.concat([this.key], length);
     const { key } = this;
     for (let at = sharedBytes; at < length; at++) key[at] = block[this.valueStart - length + at]!;
+    this.isDeletion = key[this.keyBytes] === TYPE_DELETION;
     return true;
   }
 
@@ -110,12 +111,16 @@ export class BlockCursor {
     return true;
   }
 
+  get valueBytes(): number {
+    return this.valueEnd - this.valueStart;
+  }
+
+  copyKey(): Buffer {
+    return copyOf(this.key, 0, this.keyBytes);
+  }
+
   copyValue(): Buffer {
-    const { block, valueStart, valueEnd } = this;
-    const value = Buffer.allocUnsafe(valueEnd - valueStart);
-    if (value.length > SHORT_VALUE_BYTES) block.copy(value, 0, valueStart, valueEnd);
-    else for (let at = 0; at < value.length; at++) value[at] = block[valueStart + at]!;
-    return value;
+    return copyOf(this.block, this.valueStart, this.valueBytes);
   }
 
   /** Returns the next of the varints of which the current entry's value consists. */
@@ -136,4 +141,11 @@ export class BlockCursor {
     }
     return value;
   }
+}
+
+function copyOf(bytes: Buffer, start: number, length: number): Buffer {
+  const copy = Buffer.allocUnsafe(length);
+  if (length > SHORT_VALUE_BYTES) bytes.copy(copy, 0, start, start + length);
+  else for (let at = 0; at < length; at++) copy[at] = bytes[start + at]!;
+  return copy;
 }

@@ -15,10 +15,15 @@ export class Run {
 
   constructor(readonly tables: readonly Table[]) {}
 
+  /** Returns the number of tables that end before the key. */
+  countBelow(key: Buffer): number {
+    this.largestKeys ??= SortedKeys.of(this.tables.map(({ largest }) => largest));
+    return this.largestKeys.countBelow(key);
+  }
+
   /** Returns the table whose range includes the key. */
   find(key: Buffer): Table | undefined {
-    this.largestKeys ??= SortedKeys.of(this.tables.map(({ largest }) => largest));
-    const at = this.largestKeys.countBelow(key);
+    const at = this.countBelow(key);
     if (at === this.tables.length) return undefined;
     const { smallest } = this.tables[at]!;
     return compareWithKey(smallest, 0, smallest.length, key) <= 0 ? this.tables[at] : undefined;

@@ -16,6 +16,7 @@ import { filterHashOf } from '../engine/level-filter.js';
 import { LOG_BLOCK_BYTES, readCompleteRecords } from '../engine/level-format.js';
 import { decodeEdits } from '../engine/level-manifest.js';
 import { RecentKeys } from './recent-keys.js';
+import { prefixOf, RecentPrefixes } from './recent-prefixes.js';
 import type { TableUpdate } from './table-lookup.js';
 
 export interface FollowerOptions {
@@ -30,9 +31,11 @@ export interface FollowerOptions {
 }
 
 export class TableFollower {
+  readonly recentPrefixes = new RecentPrefixes();
   private readonly recentKeys: RecentKeys;
   /** The hashes of the keys in the write that is in progress. */
   private readonly written: number[] = [];
+  private readonly writtenPrefixes: number[] = [];
   /** The log of the current generation, and its size after the latest write. */
   private log = { number: 0, bytes: 0 };
   /** The log of the older generation, unless that has been cleared. */
@@ -52,11 +55,14 @@ export class TableFollower {
   /** Must be called for each key of the next write. */
   addKey(key: Buffer): void {
     this.written.push(filterHashOf(key));
+    const prefix = prefixOf(key);
+    if (prefix !== this.writtenPrefixes.at(-1)) this.writtenPrefixes.push(prefix);
   }
 
   /** Must be called before LevelDB gets the write. One loop for all keys lets their cache misses overlap. */
   beforeWrite(): void {
     for (const hash of this.written) this.recentKeys.add(hash);
+    for (const prefix of this.writtenPrefixes) this.recentPrefixes.add(prefix);
   }
 
   /**
@@ -73,6 +79,7 @@ export class TableFollower {
       this.options.onGivenUp?.(error);
     }
     this.written.length = 0;
+    this.writtenPrefixes.length = 0;
   }
 
   close(): void {
@@ -89,6 +96,7 @@ export class TableFollower {
     invariant(this.olderLog === undefined, 'LevelDB has started a third memtable');
     this.olderLog = previousLog;
     this.recentKeys.rotate();
+    this.recentPrefixes.rotate();
     // LevelDB starts a new log before a write, so the write has gone there.
     this.beforeWrite();
     await this.forgetFlushedKeys();
@@ -98,6 +106,7 @@ export class TableFollower {
     if (this.olderLog === undefined || this.olderLog >= this.firstUnflushedLog) return;
     await this.published;
     this.recentKeys.clearOlder();
+    this.recentPrefixes.clearOlder();
     this.olderLog = undefined;
   }
 

@@ -9,6 +9,7 @@
  * compaction has just deleted it, and reports the error otherwise.
  */
 import { CorruptionError, catchCorruption } from '../corruption.js';
+import type { EngineRange } from '../engine/engine.js';
 import { filterHashOf } from '../engine/level-filter.js';
 import { type TableChanges, tableFileName } from '../engine/level-manifest.js';
 import { FileReader, type InlinePolicy } from '../file-reader.js';
@@ -16,6 +17,7 @@ import type { Files } from '../files.js';
 import { LiveTables, type Run } from './live-tables.js';
 import { RecentKeys } from './recent-keys.js';
 import { DELETED, type Table, type TableSource } from './table.js';
+import { type ScanStep, scanRuns } from './table-scan.js';
 
 type Value = Buffer | undefined;
 
@@ -91,6 +93,18 @@ export class TableLookup {
       return (await readDatabase(keys)).map((row, at) => (found[at] instanceof Error ? found[at] : row));
     let taken = 0;
     return found.map((value, at) => (isRecent[at] ? recent[taken++] : (value as Value | Error)));
+  }
+
+  /** Ignores the memtables. Returns undefined if LevelDB must serve the step, and report any error. */
+  scanNow(range: EngineRange, count: number, readInline: InlinePolicy): ScanStep | undefined {
+    if (this.isClosed) return undefined;
+    try {
+      return scanRuns(this.tables.runs, range, count, (table, offset, length) =>
+        readInline(() => this.readNow(table, offset, length)),
+      );
+    } catch {
+      return undefined;
+    }
   }
 
   close(): Promise<void> {

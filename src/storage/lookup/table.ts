@@ -5,7 +5,7 @@
  * The index is loaded by the first search. The Bloom filters take three times as much memory, so they are loaded only if
  * searches often miss. In the last level, which holds nine tenths of the keys, that is rarely the case.
  */
-import { ByteWriter, Slicer } from '../../util/bytes.js';
+import { allocateShortLived, ByteWriter, Slicer } from '../../util/bytes.js';
 import { CorruptionError, catchCorruption } from '../corruption.js';
 import { blockMayContain } from '../engine/level-filter.js';
 import {
@@ -102,6 +102,15 @@ export class Table {
       : UNAVAILABLE;
   }
 
+  /** Yields the data blocks that may have keys from `key` on. Throws if one is unavailable. */
+  *blocksFrom(key: Buffer, source: TableSource): Generator<Buffer> {
+    const { separators, handles } = this.index ?? this.loadIndex(source) ?? throwUnavailable();
+    for (let at = 2 * separators.countBelow(key); at < handles.length; at += 2) {
+      const handle = { offset: handles[at]!, size: handles[at + 1]! };
+      yield unpackBlock(this.read(handle, source) ?? throwUnavailable(), handle, allocateShortLived);
+    }
+  }
+
   /** Frees the memory of the index and the filters. */
   unload(): void {
     this.misses = 0;
@@ -168,6 +177,10 @@ export class Table {
       throw new CorruptionError(`block at offset ${offset} extends beyond the end of the table file`);
     return source(this, offset, size + TRAILER_BYTES, into);
   }
+}
+
+function throwUnavailable(): never {
+  throw new Error('the table file cannot be read now');
 }
 
 function boundOf(internalKey: string): Buffer {

@@ -19,7 +19,7 @@ import { crc32c } from '@node-rs/crc32';
 import { allocateShortLived, ByteReader, ByteWriter, FormatError, sliceOf } from '../../util/bytes.js';
 import { CorruptionError } from '../corruption.js';
 import type { Slabs } from '../engine/packed-batch.js';
-import { compressedBytesMax, compressSnappy, decompressSnappy } from '../snappy.js';
+import { compressedBytesMax, compressSnappy, decompressSnappy, storeAsSnappy } from '../snappy.js';
 
 const CHECKSUM_BYTES = 4;
 export const BLOCK_HEADER_BYTES = CHECKSUM_BYTES + 4;
@@ -62,9 +62,14 @@ function scratchFor(bytes: number): Buffer {
   return bytes <= scratch.length ? scratch : Buffer.allocUnsafeSlow(bytes);
 }
 
+/** After `blocksMin` blocks in a row have not shrunk to `ratio`, only some small blocks are compressed, until one does. */
+const INCOMPRESSIBLE = { ratio: 0.95, blocksMin: 32, retryBlocks: 8, skippedBytesMax: 8 * 1024 };
+
 /** Encodes one block after another. */
 export class BlockEncoder {
   private readonly rows = new ByteWriter(8 * 1024);
+  /** The number of blocks since one has shrunk. */
+  private incompressibleBlocks = 0;
 
   /** Adds a row to the open block, and returns its position. */
   add(key: Buffer, value: Buffer): number {
@@ -79,7 +84,13 @@ export class BlockEncoder {
     const slab = out.reserve(BLOCK_HEADER_BYTES + 1 + compressedBytesMax(rows.length));
     const start = out.used;
     slab[start + BLOCK_HEADER_BYTES] = 0;
-    out.used = compressSnappy(rows, slab, start + BLOCK_HEADER_BYTES + 1);
+    const { incompressibleBlocks: blocks } = this;
+    const isTried =
+      blocks < INCOMPRESSIBLE.blocksMin ||
+      blocks % INCOMPRESSIBLE.retryBlocks === 0 ||
+      rows.length > INCOMPRESSIBLE.skippedBytesMax;
+    out.used = (isTried ? compressSnappy : storeAsSnappy)(rows, slab, start + BLOCK_HEADER_BYTES + 1);
+    this.incompressibleBlocks = out.used - start < INCOMPRESSIBLE.ratio * rows.length ? 0 : blocks + 1;
     slab.writeUInt32BE(out.used - start, start + CHECKSUM_BYTES);
     slab.writeUInt32BE(
       crc32c(sliceOf(slab, start + CHECKSUM_BYTES, out.used - start - CHECKSUM_BYTES), seedOf(location)),
@@ -119,7 +130,7 @@ export class Block {
   /** Returns a copy of the key's value. Throws `CorruptionError` if another row is at its position. */
   value(key: Buffer, extent: ValueExtent): Buffer {
     const found = this.borrowValue(key, extent);
-    const value = Buffer.allocUnsafe(found.length);
+    const value = allocateShortLived(found.length);
     value.set(found);
     return value;
   }

@@ -9,9 +9,7 @@ import { BlockEncoder } from './block.js';
 import type { RowLayout, ValueLogSettings } from './options.js';
 import { addPointerRow, escapeValue, sampleRow } from './tree-rows.js';
 
-/** A read decompresses the rows that precede its own, so a block of small values is closed before it is full. */
-const BLOCK_ROWS_MAX = 8;
-/** A block is also closed once this many other rows are waiting for it. */
+/** A block is closed early once this many rows are waiting for it. */
 const PENDING_ROWS_MAX = 256;
 const IN_TREE = -1;
 
@@ -36,7 +34,7 @@ export class SeparatedBatch {
   private readonly encoder = new BlockEncoder();
   /** The rows since the first one of the open block. A pointer needs the block's length, and rows keep their order. */
   private pending: PendingRow[] = [];
-  private blockRows = 0;
+
   private blockValueBytes = 0;
   /** The number of rows that the caller has added. */
   rowCount = 0;
@@ -65,7 +63,7 @@ export class SeparatedBatch {
     this.pending.push({ key, value, position: this.encoder.add(key, value) });
     this.loggedRowCount++;
     this.blockValueBytes += value.length;
-    if (++this.blockRows === BLOCK_ROWS_MAX || this.blockValueBytes >= blockBytes) this.closeBlock();
+    if (this.blockValueBytes >= blockBytes) this.closeBlock();
   }
 
   /** Adds a row to the tree as it is. */
@@ -91,12 +89,12 @@ export class SeparatedBatch {
   }
 
   private addInOrder(key: Buffer, value: Buffer | undefined): void {
-    if (this.blockRows === 0) this.tree.addRow(key, value);
+    if (this.pending.length === 0) this.tree.addRow(key, value);
     else if (this.pending.push({ key, value, position: IN_TREE }) >= PENDING_ROWS_MAX) this.closeBlock();
   }
 
   private closeBlock(): void {
-    if (this.blockRows === 0) return;
+    if (this.pending.length === 0) return;
     const { pending, tree } = this;
     const tail = this.tail!;
     const { file, offset } = tail;
@@ -116,7 +114,7 @@ export class SeparatedBatch {
       tail.unsampledBytes = 0;
     }
     this.pending = [];
-    this.blockRows = 0;
+
     this.blockValueBytes = 0;
   }
 }

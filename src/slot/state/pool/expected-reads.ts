@@ -30,7 +30,7 @@ export class ExpectedReads {
   fill(batch: string[], size: number, isMissing: (name: string) => boolean): void {
     while (batch.length < size && this.taken < this.names.length) {
       const name = this.names[this.taken++]!;
-      if (name !== batch[0] && isMissing(name)) batch.push(name);
+      if (isMissing(name) && !batch.includes(name)) batch.push(name);
     }
   }
 }
