@@ -12,6 +12,7 @@ async function withoutFilter() {
   await harness.insert(OLD);
   const { engine, slot } = harness.member;
   slot.state.cachedRecords.reset(false);
+  slot.state.census = undefined;
   await harness.readInGroups(OLD.slice(0, 600), 20);
   const paused: (() => void)[] = [];
   const iterate = engine.iterate.bind(engine);
@@ -60,6 +61,8 @@ for (const seed of [1, 2, 3])
     await harness.insert(later);
     assert.ok(harness.stats.recordsLoaded - before <= 10);
     await harness.readInGroups([...names, ...later], 100);
+    const { census, keys } = harness.member.slot.state;
+    assert.deepEqual([census?.isComplete, census?.keys], [true, keys], 'the scan has also counted the keys');
   });
 
 test('keys that were deleted during the scan can be created again before the next checkpoint', async () => {

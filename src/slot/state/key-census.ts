@@ -11,7 +11,7 @@
  */
 
 import { EngineReopened } from '../../storage/engine/reopening-engine.js';
-import { borrowRecordKey, nameOfRecordKey, recordRangeEnd } from '../model/key-encoding.js';
+import { borrowRecordKey, nameOfRecordKey, recordRangeEnd, stateIdOf } from '../model/key-encoding.js';
 import { isBefore, isByName, type Position } from '../model/position.js';
 import { type RowReader, type RowSource, readMerged } from './buffer/merged-cursor.js';
 import { RECORDS } from './buffer/row-kinds.js';
@@ -21,7 +21,7 @@ import { decodeRecord, headRulesOutPages } from './record-codec.js';
 /** The counts are allocated in groups, because most slots own only a few hash slots. */
 const GROUP_BUCKETS = 256;
 /** The merged cursor reads one more row, so a step takes one read of 1,000 rows. */
-const STEP_KEYS = 999;
+export const SCAN_STEP_KEYS = 999;
 const RENAMED_BYTES_MAX = 256 * 1024;
 const RENAMED_OVERHEAD_BYTES = 128;
 
@@ -33,12 +33,18 @@ interface RenamedKey {
 }
 
 /** The bucket is all that the census needs to know about any other key. */
-type CountedKey = RenamedKey | number;
+export type CountedKey = RenamedKey | number;
 
 export class KeyCensus {
   /** Empty unless a split is being prepared. */
   readonly misplaced = new Set<string>();
   keys = 0;
+  /** Needs rows that were read with `headsOnly: 'ifEnough'`. */
+  readonly reader: RowReader<CachedRecord, CountedKey> = {
+    kind: RECORDS,
+    stored: (row, value) => this.describeRow(row, value),
+    buffered: (cached) => this.describeRecord(cached),
+  };
   private readonly groups: (Uint32Array | undefined)[] = [];
   private readonly renamed = new Map<string, RenamedKey>();
   private renamedBytes = 0;
@@ -75,25 +81,30 @@ export class KeyCensus {
     const from = this.uncounted!;
     const range = {
       from,
-      to: recordRangeEnd(from.readUInt32BE()),
-      count: STEP_KEYS,
+      to: recordRangeEnd(stateIdOf(from)),
+      count: SCAN_STEP_KEYS,
       headsOnly: 'ifEnough' as const,
     };
-    const reader: RowReader<CachedRecord, CountedKey> = {
-      kind: RECORDS,
-      stored: (row, value) => this.describeRow(row, value),
-      buffered: (cached) => this.describeRecord(cached),
-    };
-    const count = await readMerged(state, reader, range, (keys, next) => {
-      // An abandoned attempt at a split may have had a step in flight.
-      if (this.uncounted !== from) return 0;
-      for (const key of keys) this.add(key);
-      this.uncounted = next;
-      return keys.length;
-    }).catch((error) => {
-      if (!(error instanceof EngineReopened)) throw error;
-    });
-    return count ?? 0;
+    try {
+      return (
+        (await readMerged(state, this.reader, range, (keys, next) => this.addBatch(from, keys, next))) ?? 0
+      );
+    } catch (error) {
+      if (error instanceof EngineReopened) return 0;
+      throw error;
+    }
+  }
+
+  continuesAt(row: Buffer): boolean {
+    return this.uncounted?.equals(row) === true;
+  }
+
+  /** Takes a batch of the merged cursor, unless another scan has been faster. Returns the number of keys taken. */
+  addBatch(from: Buffer, keys: readonly CountedKey[], next: Buffer | undefined): number {
+    if (!this.continuesAt(from)) return 0;
+    for (const key of keys) this.add(key);
+    this.uncounted = next;
+    return keys.length;
   }
 
   onKeyChanged(before: CachedRecord | undefined, after: CachedRecord): void {
@@ -121,7 +132,7 @@ export class KeyCensus {
     const { uncounted } = this;
     return (
       uncounted === undefined ||
-      borrowRecordKey(uncounted.readUInt32BE(), name, this.isByRange).compare(uncounted) < 0
+      borrowRecordKey(stateIdOf(uncounted), name, this.isByRange).compare(uncounted) < 0
     );
   }
 

@@ -1,5 +1,5 @@
 /**
- * Builds the key filter of a slot that has none, as after a restart, split or merge, by scanning its keys in the
+ * Builds the key filter of a slot that has none, as after a restart, move or merge, by scanning its keys in the
  * background. Without a filter, inserting a key takes about twice as long.
  *
  * The scan is paid for by *futile loads*, those of keys that do not exist. A slot without them is never scanned.
@@ -7,8 +7,9 @@
 import type { Env } from '../../../runtime/env.js';
 import { debtForShare, type Job } from '../../../runtime/jobs/job.js';
 import { nameOfRecordKey, recordRangeEnd, recordRangeStart } from '../../model/key-encoding.js';
-import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
+import { type BatchRange, type RowReader, readMerged } from '../buffer/merged-cursor.js';
 import { RECORDS } from '../buffer/row-kinds.js';
+import { type CountedKey, KeyCensus, SCAN_STEP_KEYS } from '../key-census.js';
 import type { SlotState } from '../slot-state.js';
 import type { CachedRecord } from './cached-record.js';
 import { KeyFilter } from './key-filter.js';
@@ -18,14 +19,8 @@ const START = { loads: 32, share: 1 / 64 };
 /** Scanning this many keys costs about as much as one futile load. While the job is further behind, it is in debt. */
 const KEYS_PER_FUTILE_LOAD = 4;
 const DEBT = debtForShare(0.5);
-/** The merged cursor reads one more row, so a step takes one read of 1,000 rows. */
-const STEP_KEYS = 999;
 
-const NAMES: RowReader<CachedRecord, string> = {
-  kind: RECORDS,
-  stored: nameOfRecordKey,
-  buffered: ({ name }) => name,
-};
+type ScannedKey = readonly [name: string, counted: CountedKey | undefined];
 
 export class FilterBuilder {
   private job: Job | undefined;
@@ -51,7 +46,7 @@ export class FilterBuilder {
     const job: Job = this.env.jobs.open({
       kind: 'key-filter',
       subject: `group ${options.groupId}`,
-      debt: () => (job.done + STEP_KEYS < KEYS_PER_FUTILE_LOAD * cache.futileLoads ? DEBT : 0),
+      debt: () => (job.done + SCAN_STEP_KEYS < KEYS_PER_FUTILE_LOAD * cache.futileLoads ? DEBT : 0),
       // Replacing the state discards the filter, and so does outgrowing its memory.
       isNeeded: () => cache.nextFilter !== undefined,
     });
@@ -76,18 +71,37 @@ export class FilterBuilder {
   private async scan(job: Job): Promise<void> {
     const { state } = this;
     const { cachedRecords: cache, stateId } = state;
-    const range = {
-      from: recordRangeStart(stateId, 0),
-      to: recordRangeEnd(stateId),
-      count: STEP_KEYS,
-      headsOnly: true as const,
-    };
-    for (; cache.nextFilter !== undefined; await job.yield())
-      await readMerged(state, NAMES, range, (names, next) => {
-        for (const name of names) cache.addToNextFilter(name);
-        job.progress(job.done + names.length, Math.max(state.keys, job.done + names.length));
-        if (next !== undefined) range.from = next;
+    let from = recordRangeStart(stateId, 0);
+    // A slot that grows will be split, which would need another scan.
+    if (!state.options.isByRange) state.census ??= new KeyCensus(from);
+    for (; cache.nextFilter !== undefined; await job.yield()) {
+      const census = !state.options.isByRange && state.census?.continuesAt(from) ? state.census : undefined;
+      const range: BatchRange = {
+        from,
+        to: recordRangeEnd(stateId),
+        count: SCAN_STEP_KEYS,
+        headsOnly: census ? 'ifEnough' : true,
+      };
+      await readMerged(state, readerFor(census), range, (keys, next) => {
+        for (const [name] of keys) cache.addToNextFilter(name);
+        census?.addBatch(
+          from,
+          keys.map(([, counted]) => counted!),
+          next,
+        );
+        if (state.census?.isOversized) state.census = undefined;
+        job.progress(job.done + keys.length, Math.max(state.keys, job.done + keys.length));
+        if (next !== undefined) from = next;
         else if (cache.switchFilter()) this.unfinishedScans = 0;
       });
+    }
   }
+}
+
+function readerFor(census: KeyCensus | undefined): RowReader<CachedRecord, ScannedKey> {
+  return {
+    kind: RECORDS,
+    stored: (row, value) => [nameOfRecordKey(row), census?.reader.stored(row, value)],
+    buffered: (cached, row) => [cached.name, census?.reader.buffered(cached, row)],
+  };
 }
