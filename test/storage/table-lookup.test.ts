@@ -10,6 +10,7 @@ import { encodeLevelDatabase } from '../../src/storage/engine/level-encoder.js';
 import { type LevelEngineOptions, openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { readManifest, tableFileName } from '../../src/storage/engine/level-manifest.js';
 import { readAllRows, readSteps } from '../../src/storage/engine/rows.js';
+import { BlockCursor } from '../../src/storage/lookup/block-cursor.js';
 import { SortedKeys } from '../../src/storage/lookup/sorted-keys.js';
 import { ASK_DATABASE, TableLookup } from '../../src/storage/lookup/table-lookup.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
@@ -170,6 +171,19 @@ test('a long scan has the memtable flushed, and then needs no iterator of LevelD
     assert.equal((await readAllRows(engine, { from: rowKey(0), to: rowKey(25_000) })).length, 25_000);
     assert.equal(iterators.callCount() > 0, needsIterator);
   }
+});
+
+test('a scan does not copy a huge key that follows its range', async (context) => {
+  const { engine } = await open(context);
+  const keys = [rowKey(0), Buffer.concat([rowKey(2), Buffer.alloc(KIB * KIB)])];
+  await engine.write(
+    keys.map((key) => ({ kind: 'put', key, value: rowKey(0) })),
+    SYNCED,
+  );
+  await compactAll(engine);
+  const copies = context.mock.method(BlockCursor.prototype, 'copyKey').mock;
+  assert.equal((await readAllRows(engine, { from: rowKey(0), to: rowKey(1) })).length, 1);
+  assert.ok(copies.calls.every(({ result }) => result!.length < KIB));
 });
 
 test('a read of several keys sees all of a concurrent batch or none of it', async (context) => {

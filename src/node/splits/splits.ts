@@ -16,7 +16,6 @@
  */
 import type { Cut } from '../../cluster/topology.js';
 import type { Env } from '../../runtime/env.js';
-import { debtForShare } from '../../runtime/jobs/job.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { fromKeyName, recordRangeStart } from '../../slot/model/key-encoding.js';
 import { isBefore } from '../../slot/model/position.js';
@@ -34,9 +33,13 @@ export const WRITE_HOLD_MS_MAX = 1000;
 const RELOCATE_BATCH_KEYS = 16;
 /** A slot is often split because it is overloaded. */
 const SPLIT_JOB = { kind: 'split', urgentAfterMs: 10_000 } as const;
-/** At this pace, a slot grows by at most a third while its keys are being counted. */
-const SCANNED_KEYS_PER_NEW_KEY = 4;
-const SCAN_DEBT = debtForShare(1);
+/**
+ * A scan runs without rest unless it counts `unpaced` keys for each new one, and slows writers down unless it counts `min`.
+ * Ascending keys are all added ahead of it, so it might otherwise never end.
+ */
+const SCANNED_PER_NEW_KEY = { unpaced: 4, min: 2 };
+/** Writers are slowed down the most once the scan is behind by this many keys, plus this share of the slot. */
+const SCAN_LAG_MAX = { keys: 100_000, share: 0.25, debt: 1.8 };
 /** Timeout for a proposed split or merge command to be applied. */
 export const APPLY_WAIT_MS_MAX = 30_000;
 
@@ -111,7 +114,7 @@ async function completeCensus(
   const job = env.jobs.open({
     ...SPLIT_JOB,
     subject: `group ${slot.descriptor.groupId}`,
-    debt: () => (scannedKeys < SCANNED_KEYS_PER_NEW_KEY * (state.keys - keysBefore) ? SCAN_DEBT : 0),
+    debt: () => scanDebt(keysBefore, state.keys - keysBefore, scannedKeys),
   });
   const scan = async (): Promise<void> => {
     for (; isCurrent() && !census.isComplete; await job.yield()) {
@@ -120,6 +123,12 @@ async function completeCensus(
     }
   };
   await job.run(scan).catch(slot.unreadable.onReadFailed);
+}
+
+export function scanDebt(keysBefore: number, newKeys: number, scannedKeys: number): number {
+  if (scannedKeys >= SCANNED_PER_NEW_KEY.unpaced * newKeys) return 0;
+  const lagKeys = Math.max(0, SCANNED_PER_NEW_KEY.min * newKeys - scannedKeys);
+  return Math.min(SCAN_LAG_MAX.debt, 1 + lagKeys / (SCAN_LAG_MAX.keys + SCAN_LAG_MAX.share * keysBefore));
 }
 
 /**

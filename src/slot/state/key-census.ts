@@ -21,7 +21,7 @@ import { decodeRecord, headRulesOutPages } from './record-codec.js';
 /** The counts are allocated in groups, because most slots own only a few hash slots. */
 const GROUP_BUCKETS = 256;
 /** The merged cursor reads one more row, so a step takes one read of 1,000 rows. */
-export const SCAN_STEP_KEYS = 999;
+export const SCAN_STEP = { count: 999, bytesMax: 512 * 1024 };
 const RENAMED_BYTES_MAX = 256 * 1024;
 const RENAMED_OVERHEAD_BYTES = 128;
 
@@ -82,7 +82,7 @@ export class KeyCensus {
     const range = {
       from,
       to: recordRangeEnd(stateIdOf(from)),
-      count: SCAN_STEP_KEYS,
+      ...SCAN_STEP,
       headsOnly: 'ifEnough' as const,
     };
     try {

@@ -31,6 +31,8 @@ export const UNAVAILABLE = 'unavailable';
 /** The filters are loaded once the misses exceed one for this many hits by `MISSES_MAX`. */
 const HITS_PER_MISS = 16;
 const MISSES_MAX = 4;
+/** Each step of a scan reads the next block of every run again, so LevelDB is left to deal with huge rows. */
+const SCANNED_BLOCK_BYTES_MAX = 32 * 1024;
 const NO_FILTERS = Buffer.alloc(0);
 
 interface Index {
@@ -107,6 +109,7 @@ export class Table {
     const { separators, handles } = this.index ?? this.loadIndex(source) ?? throwUnavailable();
     for (let at = 2 * separators.countBelow(key); at < handles.length; at += 2) {
       const handle = { offset: handles[at]!, size: handles[at + 1]! };
+      if (handle.size > SCANNED_BLOCK_BYTES_MAX) throwUnavailable();
       yield unpackBlock(this.read(handle, source) ?? throwUnavailable(), handle, allocateShortLived);
     }
   }

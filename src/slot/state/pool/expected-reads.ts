@@ -7,7 +7,7 @@
 import { toKeyName } from '../../model/key-encoding.js';
 
 export const EXPECTED_KEYS_MAX = 256;
-const KEY_BYTES_MAX = 256;
+export const EXPECTED_KEY_BYTES_MAX = 256;
 
 export class ExpectedReads {
   private names: string[] = [];
@@ -17,7 +17,7 @@ export class ExpectedReads {
   /** Returns the key's name, unless it was ignored. */
   add(key: Buffer): string | undefined {
     if (this.haveStarted) [this.names, this.taken, this.haveStarted] = [[], 0, false];
-    if (this.names.length >= EXPECTED_KEYS_MAX || key.length > KEY_BYTES_MAX) return undefined;
+    if (this.names.length >= EXPECTED_KEYS_MAX || key.length > EXPECTED_KEY_BYTES_MAX) return undefined;
     this.names.push(toKeyName(key));
     return this.names.at(-1);
   }

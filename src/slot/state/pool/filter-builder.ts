@@ -9,7 +9,7 @@ import { debtForShare, type Job } from '../../../runtime/jobs/job.js';
 import { nameOfRecordKey, recordRangeEnd, recordRangeStart } from '../../model/key-encoding.js';
 import { type BatchRange, type RowReader, readMerged } from '../buffer/merged-cursor.js';
 import { RECORDS } from '../buffer/row-kinds.js';
-import { type CountedKey, KeyCensus, SCAN_STEP_KEYS } from '../key-census.js';
+import { type CountedKey, KeyCensus, SCAN_STEP } from '../key-census.js';
 import type { SlotState } from '../slot-state.js';
 import type { CachedRecord } from './cached-record.js';
 import { KeyFilter } from './key-filter.js';
@@ -46,7 +46,7 @@ export class FilterBuilder {
     const job: Job = this.env.jobs.open({
       kind: 'key-filter',
       subject: `group ${options.groupId}`,
-      debt: () => (job.done + SCAN_STEP_KEYS < KEYS_PER_FUTILE_LOAD * cache.futileLoads ? DEBT : 0),
+      debt: () => (job.done + SCAN_STEP.count < KEYS_PER_FUTILE_LOAD * cache.futileLoads ? DEBT : 0),
       // Replacing the state discards the filter, and so does outgrowing its memory.
       isNeeded: () => cache.nextFilter !== undefined,
     });
@@ -79,7 +79,7 @@ export class FilterBuilder {
       const range: BatchRange = {
         from,
         to: recordRangeEnd(stateId),
-        count: SCAN_STEP_KEYS,
+        ...SCAN_STEP,
         headsOnly: census ? 'ifEnough' : true,
       };
       await readMerged(state, readerFor(census), range, (keys, next) => {

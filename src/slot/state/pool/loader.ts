@@ -27,7 +27,7 @@ import type { PageNeed } from '../../model/txn.js';
 import { type LoadProgress, loadScanRange, type ReadonlyLoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
 import { bufferBytes } from './cached-record.js';
-import { ExpectedReads } from './expected-reads.js';
+import { EXPECTED_KEY_BYTES_MAX, ExpectedReads } from './expected-reads.js';
 import { FilterBuilder } from './filter-builder.js';
 import { INLINE_KEYS_MAX, INLINE_PAGES_MAX } from './inline-reads.js';
 import { PageMap } from './page-map.js';
@@ -202,6 +202,7 @@ export class Loader implements InlinePageLoader {
     const { env, shared } = this.deps;
     const { inlineReads } = shared.pool;
     if (inlineReads.wasAllowed || inlineReads.begin(env) !== undefined) return void this.expectRead(key);
+    if (key.length > EXPECTED_KEY_BYTES_MAX) return undefined;
     const name = toKeyName(key);
     if (this.isCached(name)) return undefined;
     shared.stats.keysFaulted++;
