@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KeyFilter } from '../../src/slot/state/pool/key-filter.js';
-import { hashKey, hashName } from '../../src/slot/state/pool/name-hash.js';
+import { hashName } from '../../src/slot/state/pool/name-hash.js';
 import { keyNames } from './pool-harness.js';
 
 test('a filter with several stages has no false negatives, few false positives and a small size', () => {
@@ -32,9 +32,4 @@ test('adding the same key again takes no space', () => {
   assert.equal(filter.mayContain(hashName('key')), false);
   for (let count = 0; count < 1000; count++) assert.ok(filter.add(hashName('key'), 32));
   assert.equal(filter.bytes, 32);
-});
-
-test('a key has the same hash as its name', () => {
-  for (const name of ['', '\x00', '\xff\x80', ...keyNames('user:', 100)])
-    assert.equal(hashKey(Buffer.from(name, 'latin1')), hashName(name));
 });

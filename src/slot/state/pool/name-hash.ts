@@ -13,33 +13,17 @@ export function seedNameHashes(value: number): void {
 /** Returns a 32-bit integer other than 0. */
 export function hashName(name: string): number {
   if (name === latest.name) return latest.hash;
-  let first = FIRST_BASIS ^ seed;
+  let first = 0x811c9dc5 ^ seed;
   let second = name.length ^ seed;
   for (let at = 0; at < name.length; at++) {
     const byte = name.charCodeAt(at);
-    first = stepFirst(first, byte);
-    second = stepSecond(second, byte);
+    first = Math.imul(first ^ byte, 0x01000193);
+    second = Math.imul(second + byte, 0x2c1b3c6d) ^ (second >>> 15);
   }
-  latest.hash = finish(first, second);
+  latest.hash = mix(first) ^ mix(second) || 1;
   latest.name = name.length <= REMEMBERED_LENGTH_MAX ? name : undefined;
   return latest.hash;
 }
-
-/** Like `hashName`, for the key itself. */
-export function hashKey(key: Buffer): number {
-  let first = FIRST_BASIS ^ seed;
-  let second = key.length ^ seed;
-  for (let at = 0; at < key.length; at++) {
-    first = stepFirst(first, key[at]!);
-    second = stepSecond(second, key[at]!);
-  }
-  return finish(first, second);
-}
-
-const FIRST_BASIS = 0x811c9dc5;
-const stepFirst = (hash: number, byte: number): number => Math.imul(hash ^ byte, 0x01000193);
-const stepSecond = (hash: number, byte: number): number => Math.imul(hash + byte, 0x2c1b3c6d) ^ (hash >>> 15);
-const finish = (first: number, second: number): number => mix(first) ^ mix(second) || 1;
 
 const REMEMBERED_LENGTH_MAX = 1024;
 

@@ -21,14 +21,6 @@ export class NameTable<Item extends { readonly name: string }> {
     return this.hashes[at] === EMPTY ? undefined : this.items[at];
   }
 
-  hasHash(hash: number): boolean {
-    const { hashes } = this;
-    const mask = hashes.length - 1;
-    let at = hash & mask;
-    while (hashes[at] !== EMPTY && hashes[at] !== hash) at = (at + 1) & mask;
-    return hashes[at] === hash;
-  }
-
   /** Adds an item, or replaces the one with the same name. */
   set(item: Item): void {
     const hash = hashName(item.name);
