@@ -11,13 +11,13 @@ export const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
 /** Lookup table for CRC16 (XMODEM). */
-const CRC16 = Uint16Array.from({ length: 256 }, (_, byte) => {
+export const CRC16 = Uint16Array.from({ length: 256 }, (_, byte) => {
   let crc = byte << 8;
   for (let bit = 0; bit < 8; bit++) crc = crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1;
   return crc;
 });
 
-export function updateCrc16(crc: number, byte: number): number {
+function updateCrc16(crc: number, byte: number): number {
   return ((crc << 8) & 0xffff) ^ CRC16[(crc >> 8) ^ byte]!;
 }
 

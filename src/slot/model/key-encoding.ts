@@ -23,7 +23,7 @@
  * another and the sort order is preserved.
  */
 import { fromLatin1, joinUint64, sliceOf, toLatin1 } from '../../util/bytes.js';
-import { HASH_SLOTS, hash14, OPEN_BRACE, updateCrc16 } from './hash-slot.js';
+import { CRC16, HASH_SLOTS, hash14, OPEN_BRACE } from './hash-slot.js';
 import { ALL_NAMES, isByName, type Position } from './position.js';
 
 const EXPIRY_AREA = 0x8000;
@@ -130,16 +130,20 @@ export function recordKeyOfName(
   isByRange: boolean,
   out: Buffer = Buffer.allocUnsafe(12 + name.length),
 ): Buffer {
+  // V8 would load and check a constant of a module in each iteration.
+  const crcs = CRC16;
+  const brace = OPEN_BRACE | 0;
+  const prime = FNV_PRIME | 0;
   let crc = 0;
   let fnv = FNV_BASIS;
   for (let at = 0; at < name.length; at++) {
     const byte = name.charCodeAt(at);
-    if (byte === 0 || byte === OPEN_BRACE) {
+    if (byte === 0 || byte === brace) {
       const key = borrowKey(name);
       return recordKey(stateId, keyHashesOf(key, isByRange), key);
     }
-    crc = updateCrc16(crc, byte);
-    fnv = Math.imul(fnv ^ byte, FNV_PRIME);
+    crc = ((crc << 8) & 0xffff) ^ crcs[(crc >> 8) ^ byte]!;
+    fnv = Math.imul(fnv ^ byte, prime);
     out[10 + at] = byte;
   }
   writeWord(out, 0, stateId);

@@ -7,6 +7,7 @@
  */
 import type { KeyRecord } from '../model/txn.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
+import { hashName, rememberHash } from './pool/name-hash.js';
 import type { PageId } from './pool/page-pool.js';
 import type { GenerationChanges } from './write-set.js';
 
@@ -20,59 +21,53 @@ interface PreviousValue<Value> {
   readonly record: Value | undefined;
 }
 
+/** Up to this many names are searched one by one. */
+const UNINDEXED_MAX = 12;
+const CELLS_MIN = 256;
+const NO_CELLS: number[] = [];
+
 /**
- * Buffers changes to keys, as a map from name to record in which undefined means deleted. Most commands
- * change a single key, so no Map is allocated for the first one. Also used for changes to internal records.
+ * Buffers changes to keys, as a map from name to record in which undefined means deleted. It uses the buffer pool's hash,
+ * so that each name is hashed only once. Also used for changes to internal records.
  */
 export class TxnWrites<Value = KeyRecord> {
-  private size = 0;
-  private name = '';
-  private record: Value | undefined;
-  /** All changes, once more than one key has changed. */
-  private all: Map<string, Value | undefined> | undefined;
+  /** In the order of their first change. */
+  private entries: { readonly name: string; readonly hash: number; record: Value | undefined }[] = [];
+  /** A hash table with linear probing, at most half full. A cell is a place in `entries`, or -1. */
+  private cells = NO_CELLS;
   /** The undo log, which is recorded from the first savepoint on. */
   private undoLog: PreviousValue<Value>[] | undefined;
 
   has(name: string): boolean {
-    if (this.all !== undefined) return this.all.has(name);
-    return this.size === 1 && this.name === name;
+    return this.placeOf(name) >= 0;
   }
 
   get(name: string): Value | undefined {
-    if (this.all !== undefined) return this.all.get(name);
-    return this.size === 1 && this.name === name ? this.record : undefined;
+    const place = this.placeOf(name);
+    return place < 0 ? undefined : this.entries[place]!.record;
   }
 
   set(name: string, record: Value | undefined): void {
-    this.undoLog?.push({ name, wasSet: this.has(name), record: this.get(name) });
-    this.store(name, record);
-  }
-
-  private store(name: string, record: Value | undefined): void {
-    if (this.all === undefined && (this.size === 0 || this.name === name)) {
-      this.size = 1;
-      this.name = name;
-      this.record = record;
-      return;
-    }
-    this.all ??= new Map([[this.name, this.record]]);
-    this.all.set(name, record);
+    const place = this.placeOf(name);
+    this.undoLog?.push({ name, wasSet: place >= 0, record: this.get(name) });
+    if (place >= 0) this.entries[place]!.record = record;
+    else this.add(name, record);
   }
 
   forEach(callback: (record: Value | undefined, name: string) => void): void {
-    if (this.all !== undefined) this.all.forEach(callback);
-    else if (this.size === 1) callback(this.record, this.name);
+    for (const { name, hash, record } of this.entries) {
+      rememberHash(name, hash);
+      callback(record, name);
+    }
   }
 
   asMap(): ReadonlyMap<string, Value | undefined> {
-    return this.all ?? new Map(this.size === 0 ? [] : [[this.name, this.record]]);
+    return new Map(this.entries.map(({ name, record }) => [name, record]));
   }
 
   clear(): void {
-    this.size = 0;
-    this.name = '';
-    this.record = undefined;
-    this.all = undefined;
+    this.entries = [];
+    this.cells = NO_CELLS;
     this.undoLog = undefined;
   }
 
@@ -100,10 +95,51 @@ export class TxnWrites<Value = KeyRecord> {
     const undoLog = this.undoLog!;
     while (undoLog.length > savepoint) {
       const { name, wasSet, record } = undoLog.pop()!;
-      if (wasSet) this.store(name, record);
-      else if (this.all !== undefined) this.all.delete(name);
-      else this.size = 0;
+      if (wasSet) this.entries[this.placeOf(name)]!.record = record;
+      else {
+        // This is the latest entry, so no search for another passes through its cell.
+        if (this.cells !== NO_CELLS) this.cells[this.cellOf(name, hashName(name))] = -1;
+        this.entries.pop();
+      }
     }
+  }
+
+  private add(name: string, record: Value | undefined): void {
+    const entry = { name, hash: hashName(name), record };
+    // The first `push` would reserve room for 17 entries.
+    if (this.entries.length === 0) this.entries = [entry];
+    else this.entries.push(entry);
+    const { entries } = this;
+    if (2 * entries.length <= this.cells.length)
+      this.cells[this.cellOf(name, entry.hash)] = entries.length - 1;
+    else if (entries.length > UNINDEXED_MAX) {
+      this.cells = new Array<number>(Math.max(CELLS_MIN, 2 * this.cells.length)).fill(-1);
+      for (let at = 0; at < entries.length; at++)
+        this.cells[this.cellOf(entries[at]!.name, entries[at]!.hash)] = at;
+    }
+  }
+
+  private placeOf(name: string): number {
+    const { entries, cells } = this;
+    if (entries.length === 0) return -1;
+    const hash = hashName(name);
+    if (cells !== NO_CELLS) return cells[this.cellOf(name, hash)]!;
+    let place = entries.length - 1;
+    while (place >= 0 && !this.isAt(place, name, hash)) place--;
+    return place;
+  }
+
+  /** Returns the name's cell, or else the empty one that it would get. */
+  private cellOf(name: string, hash: number): number {
+    const { cells } = this;
+    let cell = hash & (cells.length - 1);
+    while (cells[cell]! >= 0 && !this.isAt(cells[cell]!, name, hash)) cell = (cell + 1) & (cells.length - 1);
+    return cell;
+  }
+
+  private isAt(place: number, name: string, hash: number): boolean {
+    const entry = this.entries[place]!;
+    return entry.hash === hash && entry.name === name;
   }
 }
 

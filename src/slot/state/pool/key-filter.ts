@@ -15,12 +15,15 @@ const BITS_PER_KEY = 20;
 const BITS_PER_KEY_MIN = 10;
 const FIRST_STAGE_BYTES = 32 * 1024;
 const GROWTH = 3;
+const RULED_OUT_CELLS = 4096;
 
 export class KeyFilter {
   private readonly stages: Int32Array[] = [];
   /** The number of keys that still fit into the last stage. */
   private room = 0;
   private isOverfilled = false;
+  /** A direct-mapped cache of hashes that `ruleOut` has not found, and that have not been added since. */
+  private ruledOut: Int32Array | undefined;
   bytes = 0;
   /** The halves of a split slot keep sharing its filter, because the keys of one are only false positives to the other. */
   readonly users = new Set<{ readonly policy: { readonly filterBytesMax: number } }>();
@@ -39,6 +42,7 @@ export class KeyFilter {
 
   /** Returns false, without adding the key, if the filter would have to grow beyond `bytesMax`. `isNew` saves a lookup. */
   add(hash: number, bytesMax: number, isNew = false): boolean {
+    if (this.isRuledOut(hash)) this.ruledOut![hash & (RULED_OUT_CELLS - 1)] = 0;
     if (!isNew && this.mayContain(hash)) return true;
     if (this.isFull && !this.grow(bytesMax)) return false;
     this.room--;
@@ -50,6 +54,7 @@ export class KeyFilter {
   }
 
   mayContain(hash: number): boolean {
+    if (this.isRuledOut(hash)) return false;
     const { stages } = this;
     const bits = mix(hash);
     // The last stages have most of the keys.
@@ -60,6 +65,24 @@ export class KeyFilter {
       if (hasBits(stage, block, bits) && hasBits(stage, block + BLOCK_WORDS / 2, mix(bits))) return true;
     }
     return false;
+  }
+
+  /** Prepares the next lookups of these keys. In one short loop for each stage, their CPU cache misses overlap. */
+  ruleOut(hashes: Int32Array): void {
+    if (this.stages.length < 2) return;
+    const bits = new Int32Array(hashes.length);
+    for (let at = 0; at < hashes.length; at++) bits[at] = mix(hashes[at]!);
+    const matches = new Int32Array(hashes.length);
+    for (const stage of this.stages)
+      for (let at = 0; at < hashes.length; at++)
+        matches[at]! |= hasBits(stage, blockOf(stage, hashes[at]!), bits[at]!);
+    this.ruledOut ??= new Int32Array(RULED_OUT_CELLS);
+    for (let at = 0; at < hashes.length; at++)
+      if (matches[at] === 0) this.ruledOut[hashes[at]! & (RULED_OUT_CELLS - 1)] = hashes[at]!;
+  }
+
+  private isRuledOut(hash: number): boolean {
+    return this.ruledOut !== undefined && this.ruledOut[hash & (RULED_OUT_CELLS - 1)] === hash;
   }
 
   private grow(bytesMax: number): boolean {
@@ -92,9 +115,9 @@ function setBits(stage: Int32Array, at: number, bits: number): void {
   for (let word = 0; word < BLOCK_WORDS / 2; word++) stage[at + word]! |= 1 << (bits >> (8 * word));
 }
 
-/** Tests one bit in each of four words. Each byte of `bits` selects one, because a shift uses its count modulo 32. */
-function hasBits(stage: Int32Array, at: number, bits: number): boolean {
+/** Returns 1 if each of four words has its bit. Each byte of `bits` selects one, because a shift uses its count modulo 32. */
+function hasBits(stage: Int32Array, at: number, bits: number): number {
   const low = (stage[at]! >> bits) & (stage[at + 1]! >> (bits >> 8));
   const high = (stage[at + 2]! >> (bits >> 16)) & (stage[at + 3]! >> (bits >> 24));
-  return (low & high & 1) === 1;
+  return low & high & 1;
 }

@@ -235,7 +235,8 @@ export class Loader implements InlinePageLoader {
 
   private findMissing(keys: readonly Buffer[], headOnly: boolean, owner?: object): PageNeed[] | undefined {
     let missing: string[] | undefined;
-    for (const key of keys) {
+    const mayBeBulkLoad = owner !== undefined && !this.hasEntryMissed && keys.length > INLINE_KEYS_MAX;
+    for (const key of mayBeBulkLoad ? this.state.cachedRecords.withoutAbsent(keys) : keys) {
       const name = toKeyName(key);
       if (this.isCached(name, headOnly)) this.pinIfNeeded(owner, name);
       else if (missing === undefined) missing = [name];

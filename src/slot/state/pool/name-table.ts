@@ -15,10 +15,28 @@ export class NameTable<Item extends { readonly name: string }> {
   private items = new Array<Item | undefined>(CAPACITY_MIN).fill(undefined);
   private hand = 0;
   size = 0;
+  /** Keeps the compiler from removing the reads of `prefetch`. */
+  prefetched = 0;
 
   get(name: string): Item | undefined {
     const at = this.find(name, hashName(name));
     return this.hashes[at] === EMPTY ? undefined : this.items[at];
+  }
+
+  /** Brings the places of these hashes into the CPU's cache. In a short loop, the misses overlap. */
+  prefetch(wanted: Int32Array): void {
+    const { hashes } = this;
+    let sum = 0;
+    for (let at = 0; at < wanted.length; at++) sum ^= hashes[wanted[at]! & (hashes.length - 1)]!;
+    this.prefetched = sum;
+  }
+
+  hasHash(hash: number): boolean {
+    const { hashes } = this;
+    const mask = hashes.length - 1;
+    let at = hash & mask;
+    while (hashes[at] !== EMPTY && hashes[at] !== hash) at = (at + 1) & mask;
+    return hashes[at] === hash;
   }
 
   /** Adds an item, or replaces the one with the same name. */

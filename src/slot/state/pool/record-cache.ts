@@ -13,7 +13,7 @@
 import { sumOf } from '../../../util/lists.js';
 import { type CachedRecord, cachedBytes } from './cached-record.js';
 import { KeyFilter } from './key-filter.js';
-import { hashName } from './name-hash.js';
+import { hashKey, hashName } from './name-hash.js';
 import { NameTable } from './name-table.js';
 
 /** The decisions that depend on the rest of the node's buffer pool. */
@@ -80,6 +80,17 @@ export class RecordCache {
   /** For a key that is not cached, returns true if it is known not to exist. */
   isKnownAbsent(name: string): boolean {
     return this.filter !== undefined && !this.filter.mayContain(hashName(name));
+  }
+
+  /** Omits keys that are known not to exist. Unlike separate lookups, this creates no names, and its CPU cache misses overlap. */
+  withoutAbsent(keys: readonly Buffer[]): readonly Buffer[] {
+    const { filter, records } = this;
+    if (filter === undefined) return keys;
+    const hashes = new Int32Array(keys.length);
+    for (let at = 0; at < keys.length; at++) hashes[at] = hashKey(keys[at]!);
+    filter.ruleOut(hashes);
+    records.prefetch(hashes);
+    return keys.filter((_, at) => filter.mayContain(hashes[at]!) || records.hasHash(hashes[at]!));
   }
 
   /** Returns true if a new version of the key should stay cached. `previous` is its cached version. */
