@@ -176,7 +176,7 @@ function readState({ engine, files }: SimMachine, stateId: number): StoredRows {
     if (pointer === undefined) return [key, stored] as const;
     const { file, offset, blockBytes } = pointer;
     const block = new Block(content.get(valueFilePath(file))!.subarray(offset, offset + blockBytes), pointer);
-    return [key, block.value(key, pointer)] as const;
+    return [key, Buffer.from(block.borrowValue(key, pointer))] as const;
   });
   return readRows(stateId, rows);
 }

@@ -5,7 +5,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { isVersionRow, withChecksums } from '../../src/storage/engine/checksum-engine.js';
+import { isVersionKey, withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineIterator, EngineRange, EngineWrite } from '../../src/storage/engine/engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
@@ -107,7 +107,7 @@ async function drain(iterator: EngineIterator, count: number, steps: number[] = 
   for (let page = await iterator.next(count); page.length > 0; page = await iterator.next(count)) {
     assert.ok(page.length <= count);
     steps.push(page.length);
-    for (const [key] of page) if (!isVersionRow({ kind: 'delete', key })) keys.push(key.toString('latin1'));
+    for (const [key] of page) if (!isVersionKey(key)) keys.push(key.toString('latin1'));
   }
   await iterator.close();
   return keys;

@@ -4,6 +4,7 @@ import { InlineReads } from '../../slot/state/pool/inline-reads.js';
 import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
 import { openChecksumEngine } from '../../storage/engine/checksum-engine.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import type { PackingEngine } from '../../storage/engine/packed-reads.js';
 import type { InlinePolicy } from '../../storage/file-reader.js';
 import type { Files } from '../../storage/files.js';
 import type { ValueLogOwner } from '../../storage/values/options.js';
@@ -25,7 +26,7 @@ export async function openEngineStack(
   tree: Engine,
   deps: ValueLogOwner & { readonly env: Env; readonly files: Files },
   readInline = inlinePolicy(deps.env, {}),
-): Promise<Engine> {
+): Promise<PackingEngine> {
   try {
     return await openValueLogEngine(await openChecksumEngine(tree), {
       ...deps,

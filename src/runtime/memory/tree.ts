@@ -21,6 +21,7 @@ export class MemoryTree {
   readonly root = new MemoryAccount('node');
   readonly overhead = new MemoryAccount('overhead', this.root);
   readonly pool = new MemoryAccount('pool', this.root);
+  readonly tableIndexes = new MemoryAccount('table-indexes', this.root);
   readonly writeBuffer = new MemoryAccount('write-buffer', this.root);
   readonly raftLog = new MemoryAccount('raft-log', this.root);
   readonly scripts = new MemoryAccount('scripts', this.root, SCRIPTS_BYTES_MAX);

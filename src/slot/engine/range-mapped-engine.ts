@@ -272,7 +272,7 @@ class MappedBatch implements EngineBatch {
     for (const rows of slabs) {
       copy.addRows(rows);
       const slab = copy.all[0]!;
-      for (let at = 0; at < rows.length; at += rowBytesAt(slab.bytes, at)) {
+      for (let at = 0; at < rows.length; at += rowBytesAt(slab, at)) {
         const key = keyAt(slab, at);
         setStateId(key, this.idForWrite(key));
       }

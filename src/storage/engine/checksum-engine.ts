@@ -58,7 +58,7 @@ export const VALUE_LOG_VERSION_ROW: EngineWrite = {
   value: u32(VALUE_LOG_ROWS_VERSION),
 };
 
-export function isVersionRow({ key }: EngineWrite): boolean {
+export function isVersionKey(key: Buffer): boolean {
   return key.length === VERSION_KEY.length && key.equals(VERSION_KEY);
 }
 
@@ -121,7 +121,7 @@ class ChecksumEngine implements Engine {
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
     const rows = new Slabs();
-    for (const slab of PackedBatch.from(batch).slabs) appendChecksums(slab, rows);
+    appendChecksums(PackedBatch.from(batch), rows);
     await this.engine.write(new PackedBatch(rows.contents()), options);
     rows.release();
   }
@@ -130,8 +130,7 @@ class ChecksumEngine implements Engine {
     const rows = this.engine.iterate(range);
     const value = range.keysOnly ? () => EMPTY_BUFFER : verifyChecksum;
     return {
-      next: async (count) =>
-        (await rows.next(count)).map(([key, stored]) => [key, value(key, stored)] as const),
+      next: async (count) => (await rows.next(count)).map((row) => [row[0], value(row[0], row[1])] as const),
       close: () => rows.close(),
     };
   }

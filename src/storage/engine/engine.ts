@@ -13,8 +13,8 @@
  * - Everything that an engine contains when it is opened is durable from then on, even if it was never
  *   synced. Otherwise a process could rely on a batch that was in flight when its predecessor crashed, and
  *   then lose that batch in a power failure.
- * - Each `getMany` and each step of an iterator reads a single point in time, which includes every write that
- *   resolved before the call.
+ * - Each `getMany` reads a single point in time. It includes every write that resolved before the call, and so does
+ *   each step of an iterator.
  * - An iterator as a whole is NOT a snapshot. Each step resumes after the last key and may see later writes.
  *   An iterator returns keys in order and at most once, and returns every row that stays unchanged
  *   throughout. For a point-in-time scan, open a view (`storage/engine/read-view.ts`).
@@ -79,6 +79,8 @@ export interface EngineStats {
   readonly tableBytes: number;
   readonly tableFiles: number;
   readonly level0Files: number;
+  /** The memory of the indexes and filters that this thread has loaded from the table files. */
+  readonly indexBytes: number;
   /** The bytes by which the levels of the tree exceed their target sizes. */
   readonly compactionDebtBytes: number;
   readonly valueLogBytes: number;
@@ -98,6 +100,7 @@ export const EMPTY_ENGINE_STATS: EngineStats = {
   tableBytes: 0,
   tableFiles: 0,
   level0Files: 0,
+  indexBytes: 0,
   compactionDebtBytes: 0,
   valueLogBytes: 0,
   valueLogFiles: 0,

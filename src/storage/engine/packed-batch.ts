@@ -4,8 +4,9 @@
  *
  *   row  u32 key length | i32 value length, or -1 for a deletion | key | value
  */
-import { Slicer, sliceOf } from '../../util/bytes.js';
+import { sliceOf } from '../../util/bytes.js';
 import type { EngineBatch, EngineWrite } from './engine.js';
+import { Slab } from './slab.js';
 
 export const SLAB_BYTES_MAX = 256 * 1024;
 /** The buffers of a list grow through these sizes, so that a small batch takes little memory. */
@@ -18,33 +19,33 @@ export const ADDRESS_SCALE = SLAB_BYTES_MAX;
 const FREE_SLABS_MAX = 64;
 export const ROW_HEADER_BYTES = 8;
 const DELETED = -1;
-const NO_ROWS = new Slicer(Buffer.alloc(0));
+const NO_ROWS = new Slab(Buffer.alloc(0));
 
 /**
  * The released buffers of each size. A buffer lives long enough to be promoted, and V8 would let 64 MiB of dead ones
  * accumulate, and then collect the whole heap.
  */
-const freeSlabs = new Map(SLAB_SIZES.map((size) => [size, [] as Slicer[]]));
+const freeSlabs = new Map(SLAB_SIZES.map((size) => [size, [] as Slab[]]));
 
 /** An append-only list of buffers, none of which shares its memory. Bytes never move once they are written. */
 export class Slabs {
-  readonly all: Slicer[] = [];
+  readonly all: Slab[] = [];
   private readonly lengths: number[] = [];
   /** The number of bytes in use in the last buffer. */
   used = 0;
 
   /** Returns the last buffer, after adding one if it has less than `bytes` of free space. */
-  reserve(bytes: number): Buffer {
+  reserve(bytes: number): Slab {
     const { all } = this;
-    const last = all.length === 0 ? undefined : all[all.length - 1]!.bytes;
-    if (last !== undefined && this.used + bytes <= last.length) return last;
+    const last = all.length === 0 ? undefined : all[all.length - 1];
+    if (last !== undefined && this.used + bytes <= last.bytes.length) return last;
     if (last !== undefined) this.lengths.push(this.used);
-    const wanted = Math.max(bytes, Math.min(SLAB_BYTES_MAX, 1 + (last?.length ?? 0)));
+    const wanted = Math.max(bytes, Math.min(SLAB_BYTES_MAX, 1 + (last?.bytes.length ?? 0)));
     const size = SLAB_SIZES.find((candidate) => candidate >= wanted) ?? bytes;
-    const slab = freeSlabs.get(size)?.pop() ?? new Slicer(Buffer.allocUnsafeSlow(size));
+    const slab = freeSlabs.get(size)?.pop() ?? new Slab(Buffer.allocUnsafeSlow(size));
     all.push(slab);
     this.used = 0;
-    return slab.bytes;
+    return slab;
   }
 
   /** Empties the list, and lets others reuse its buffers. No slice of them may be used afterward. */
@@ -64,14 +65,30 @@ export class Slabs {
     return at;
   }
 
-  /** Appends rows that are packed already. */
-  addRows(rows: Uint8Array): void {
-    this.reserve(rows.length).set(rows, this.used);
-    this.used += rows.length;
+  /** Like `addRow`, for a value that is filled in later. */
+  addGap(key: Uint8Array, valueBytes: number): number {
+    const slab = this.reserve(ROW_HEADER_BYTES + key.length + valueBytes);
+    const at = this.used;
+    this.used = packRow(key, undefined, slab, at) + valueBytes;
+    writeRowHeader(slab, at, key.length, valueBytes);
+    return at;
   }
 
-  addWrite(write: EngineWrite): void {
-    this.addRow(write.key, write.kind === 'put' ? write.value : undefined);
+  /** Appends rows that are packed already. */
+  addRows(rows: Uint8Array): void {
+    this.used = copyRows(rows, this.reserve(rows.length).bytes, this.used);
+  }
+
+  /** Appends a row of another slab, and returns the slab that has the copy, with room for `extraBytes` after it. */
+  copyRow(source: Slab, at: number, extraBytes = 0): Slab {
+    const bytes = rowBytesAt(source, at);
+    const slab = this.reserve(bytes + extraBytes);
+    this.used = source.copy(at, bytes, slab, this.used);
+    return slab;
+  }
+
+  addWrite(write: EngineWrite): number {
+    return this.addRow(write.key, write.kind === 'put' ? write.value : undefined);
   }
 
   contents(): readonly Buffer[] {
@@ -83,121 +100,145 @@ export function packedBytes(key: Uint8Array, value: Uint8Array | undefined): num
   return ROW_HEADER_BYTES + key.length + (value?.length ?? 0);
 }
 
+/** Returns the offset after the copy. `set` and `copy` would move shared memory one byte at a time. */
+export function copyRows(rows: Uint8Array, out: Buffer, at: number): number {
+  if (rows.length > 0) out.fill(rows, at, at + rows.length);
+  return at + rows.length;
+}
+
 /** Writes a row, and returns the offset after it. */
-export function packRow(key: Uint8Array, value: Uint8Array | undefined, out: Buffer, at: number): number {
+function packRow(key: Uint8Array, value: Uint8Array | undefined, out: Slab, at: number): number {
   writeRowHeader(out, at, key.length, value?.length ?? DELETED);
-  out.set(key, at + ROW_HEADER_BYTES);
-  if (value !== undefined) out.set(value, at + ROW_HEADER_BYTES + key.length);
+  out.bytes.set(key, at + ROW_HEADER_BYTES);
+  if (value !== undefined) out.bytes.set(value, at + ROW_HEADER_BYTES + key.length);
   return at + packedBytes(key, value);
 }
 
-export function writeRowHeader(out: Buffer, at: number, keyBytes: number, valueBytes: number): void {
-  writeLength(out, at, keyBytes);
-  writeLength(out, at + 4, valueBytes);
+export function writeRowHeader({ words }: Slab, at: number, keyBytes: number, valueBytes: number): void {
+  words.setInt32(at, keyBytes, true);
+  words.setInt32(at + 4, valueBytes, true);
 }
 
-export function keyBytesAt(slab: Buffer, at: number): number {
-  return readLength(slab, at);
+export function keyBytesAt(slab: Slab, at: number): number {
+  return slab.words.getInt32(at, true);
 }
 
-export function keyAt(slab: Slicer, at: number): Buffer {
-  return slab.slice(at + ROW_HEADER_BYTES, keyBytesAt(slab.bytes, at));
+export function valueBytesAt(slab: Slab, at: number): number {
+  return slab.words.getInt32(at + 4, true);
 }
 
-export function isDeletedAt(slab: Buffer, at: number): boolean {
-  return readLength(slab, at + 4) === DELETED;
+export function keyAt(slab: Slab, at: number): Buffer {
+  return slab.slice(at + ROW_HEADER_BYTES, keyBytesAt(slab, at));
+}
+
+export function isDeletedAt(slab: Slab, at: number): boolean {
+  return valueBytesAt(slab, at) === DELETED;
 }
 
 /** The row must not be a deletion. */
-export function valueAt(slab: Slicer, at: number): Buffer {
-  return slab.slice(at + ROW_HEADER_BYTES + keyBytesAt(slab.bytes, at), readLength(slab.bytes, at + 4));
+export function valueAt(slab: Slab, at: number): Buffer {
+  return slab.slice(at + ROW_HEADER_BYTES + keyBytesAt(slab, at), valueBytesAt(slab, at));
 }
 
-export function rowBytesAt(slab: Buffer, at: number): number {
-  return ROW_HEADER_BYTES + readLength(slab, at) + Math.max(0, readLength(slab, at + 4));
+export function rowBytesAt(slab: Slab, at: number): number {
+  return ROW_HEADER_BYTES + keyBytesAt(slab, at) + Math.max(0, valueBytesAt(slab, at));
 }
 
-export function writeAt(slab: Slicer, at: number): EngineWrite {
-  const keyBytes = readLength(slab.bytes, at);
-  const valueBytes = readLength(slab.bytes, at + 4);
-  const key = slab.slice(at + ROW_HEADER_BYTES, keyBytes);
-  if (valueBytes === DELETED) return { kind: 'delete', key };
-  return { kind: 'put', key, value: slab.slice(at + ROW_HEADER_BYTES + keyBytes, valueBytes) };
+function writeAt(slab: Slab, at: number): EngineWrite {
+  const key = keyAt(slab, at);
+  return isDeletedAt(slab, at) ? { kind: 'delete', key } : { kind: 'put', key, value: valueAt(slab, at) };
 }
 
 export class PackedBatch implements EngineBatch {
-  constructor(readonly slabs: readonly Uint8Array[]) {}
+  /** `order` has the addresses of the rows, if they are better visited in another order with the same effect. */
+  constructor(
+    readonly slabs: readonly Uint8Array[],
+    private readonly order?: Float64Array,
+  ) {}
 
-  static from(batch: EngineBatch): PackedBatch {
+  /** Packs the batch into `slabs`, unless it is packed already. */
+  static from(batch: EngineBatch, slabs = new Slabs()): PackedBatch {
     if (batch instanceof PackedBatch) return batch;
-    const slabs = new Slabs();
     for (const write of batch) slabs.addWrite(write);
     return new PackedBatch(slabs.contents());
   }
 
+  cursor(): RowCursor {
+    return new RowCursor(
+      this.slabs.map((rows) => new Slab(sliceOf(rows, 0))),
+      this.order,
+    );
+  }
+
   [Symbol.iterator](): Iterator<EngineWrite> {
-    return new PackedIterator(this.slabs);
+    return this.cursor();
   }
 
   lastWrite(): EngineWrite | undefined {
     const rows = this.slabs.findLast(({ length }) => length > 0);
     if (rows === undefined) return undefined;
-    const slab = sliceOf(rows, 0);
-    let at = 0;
-    while (at + rowBytesAt(slab, at) < slab.length) at += rowBytesAt(slab, at);
-    return writeAt(new Slicer(slab), at);
+    const cursor = new PackedBatch([rows]).cursor();
+    while (cursor.advance());
+    return writeAt(cursor.slab, cursor.at);
   }
 }
 
-/** Unlike a generator, this is inlined into the loop that uses it. */
-class PackedIterator implements Iterator<EngineWrite> {
-  private slab = NO_ROWS;
-  private nextSlab = 0;
-  private at = 0;
+/** Visits the rows of a batch. Unlike a generator, it is inlined into the loop that uses it. */
+class RowCursor implements Iterator<EngineWrite> {
+  slab = NO_ROWS;
+  at = 0;
+  private end = 0;
+  /** The number of slabs, or else of addresses, that have been reached. */
+  private reached = 0;
 
-  constructor(private readonly slabs: readonly Uint8Array[]) {}
+  constructor(
+    private readonly slabs: readonly Slab[],
+    private readonly order: Float64Array | undefined,
+  ) {}
+
+  /** Moves to the next row, or returns false if there is none. */
+  advance(): boolean {
+    const { slabs, order } = this;
+    if (order !== undefined) {
+      if (this.reached === order.length) return false;
+      const address = order[this.reached++]!;
+      const number = Math.floor(address / ADDRESS_SCALE);
+      this.slab = slabs[number]!;
+      this.at = (address - number * ADDRESS_SCALE) | 0;
+      return true;
+    }
+    for (; this.end === this.slab.bytes.length; this.end = 0) {
+      if (this.reached === slabs.length) return false;
+      this.slab = slabs[this.reached++]!;
+    }
+    this.at = this.end;
+    this.end += rowBytesAt(this.slab, this.at);
+    return true;
+  }
 
   next(): IteratorResult<EngineWrite> {
-    while (this.at === this.slab.bytes.length) {
-      if (this.nextSlab === this.slabs.length) return { done: true, value: undefined };
-      this.slab = new Slicer(sliceOf(this.slabs[this.nextSlab++]!, 0));
-      this.at = 0;
-    }
-    const { slab, at } = this;
-    this.at += rowBytesAt(slab.bytes, at);
-    return { done: false, value: writeAt(slab, at) };
+    return this.advance()
+      ? { done: false, value: writeAt(this.slab, this.at) }
+      : { done: true, value: undefined };
   }
 }
 
 /** Yields the packed rows of a batch. Each step reuses `slab`, unless it is a single larger row. */
-export function* packInSteps(batch: EngineBatch, slab: Buffer): Iterable<Uint8Array> {
+export function* packInSteps(batch: EngineBatch, slab: Slab): Iterable<Uint8Array> {
+  const capacity = slab.bytes.length;
   let used = 0;
   for (const write of batch) {
     const value = write.kind === 'put' ? write.value : undefined;
     const rowBytes = packedBytes(write.key, value);
-    if (used > 0 && used + rowBytes > slab.length) {
-      yield slab.subarray(0, used);
+    if (used > 0 && used + rowBytes > capacity) {
+      yield slab.slice(0, used);
       used = 0;
     }
-    if (rowBytes <= slab.length) used = packRow(write.key, value, slab, used);
+    if (rowBytes <= capacity) used = packRow(write.key, value, slab, used);
     else {
-      const own = Buffer.allocUnsafeSlow(rowBytes);
-      yield own.subarray(0, packRow(write.key, value, own, 0));
+      const own = new Slab(Buffer.allocUnsafeSlow(rowBytes));
+      yield own.slice(0, packRow(write.key, value, own, 0));
     }
   }
-  // Sending a part of a buffer to another thread would copy all of it.
-  if (used > 0) yield new Uint8Array(slab.subarray(0, used));
-}
-
-// The methods of Buffer validate their arguments, which takes longer than this.
-
-function writeLength(out: Buffer, at: number, length: number): void {
-  out[at] = length;
-  out[at + 1] = length >> 8;
-  out[at + 2] = length >> 16;
-  out[at + 3] = length >> 24;
-}
-
-function readLength(bytes: Buffer, at: number): number {
-  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
+  if (used > 0) yield slab.slice(0, used);
 }

@@ -160,7 +160,7 @@ export class ReadView {
         while (Buffer.compare(unread.from, to) < 0) {
           const { rows, end } = await this.readStep({ ...range, ...unread }, count);
           unread.from = end;
-          for (const [key, value] of rows) this.readBytes += key.length + value.length;
+          this.readBytes += rows.reduce((sum, row) => sum + row[0].length + row[1].length, 0);
           if (rows.length > 0) return rows;
         }
         return [];

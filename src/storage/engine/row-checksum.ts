@@ -3,43 +3,45 @@
  * that differ in one byte never collide. Keys are short, so it is cheaper than a second CRC.
  */
 import { crc32c } from '@node-rs/crc32';
-import { Slicer, sliceOf } from '../../util/bytes.js';
+import { sliceOf } from '../../util/bytes.js';
 import { CorruptionError } from '../corruption.js';
 import {
   isDeletedAt,
   keyBytesAt,
+  type PackedBatch,
   ROW_HEADER_BYTES,
   rowBytesAt,
   type Slabs,
+  valueBytesAt,
   writeRowHeader,
 } from './packed-batch.js';
+import { Slab } from './slab.js';
 
 const CHECKSUM_BYTES = 4;
-/** The table of CRC32C, for one byte at a time. */
-const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
-  let crc = byte;
-  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0);
+/** The tables of CRC32C for a byte that is followed by none to three more ("slicing by four"). */
+const CRC_TABLE = Int32Array.from({ length: 1024 }, (_, at) => {
+  let crc = at & 0xff;
+  for (let bit = 0; bit < 8 * (1 + (at >> 8)); bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0);
   return crc;
 });
 /** For a value of up to this size, such as a pointer, a loop is faster than a native call. */
 const SHORT_VALUE_BYTES = 100;
 
-/** Copies packed rows to `out`, with a checksum after each value. */
-export function appendChecksums(packed: Uint8Array, out: Slabs): void {
-  const rows = new Slicer(sliceOf(packed, 0));
-  const { bytes } = rows;
-  for (let at = 0, end = 0; at < bytes.length; at = end) {
-    end += rowBytesAt(bytes, at);
-    const slab = out.reserve(end - at + CHECKSUM_BYTES);
-    const start = out.used;
-    slab.set(rows.slice(at, end - at), start);
-    out.used += end - at;
-    if (isDeletedAt(bytes, at)) continue;
-    const keyBytes = keyBytesAt(bytes, at);
-    const valueStart = at + ROW_HEADER_BYTES + keyBytes;
-    const checksum = checksumOf(bytes, valueStart, end, hashKey(bytes, at + ROW_HEADER_BYTES, valueStart));
-    writeRowHeader(slab, start, keyBytes, end - valueStart + CHECKSUM_BYTES);
-    for (let shift = 24; shift >= 0; shift -= 8) slab[out.used++] = checksum >> shift;
+/** Holds a short row while it is verified. */
+const scratch = new Slab(Buffer.allocUnsafeSlow(1024));
+
+/** Copies the rows to `out`, with a checksum after each value. */
+export function appendChecksums(batch: PackedBatch, out: Slabs): void {
+  for (const row = batch.cursor(); row.advance(); ) {
+    const { slab, at } = row;
+    const copy = out.copyRow(slab, at, CHECKSUM_BYTES);
+    if (isDeletedAt(slab, at)) continue;
+    const keyBytes = keyBytesAt(slab, at);
+    const valueBytes = valueBytesAt(slab, at);
+    const seed = hashKey(slab, at + ROW_HEADER_BYTES, keyBytes);
+    writeRowHeader(copy, out.used - rowBytesAt(slab, at), keyBytes, valueBytes + CHECKSUM_BYTES);
+    copy.words.setInt32(out.used, checksumOf(slab, at + ROW_HEADER_BYTES + keyBytes, valueBytes, seed));
+    out.used += CHECKSUM_BYTES;
   }
 }
 
@@ -49,22 +51,51 @@ export function appendChecksums(packed: Uint8Array, out: Slabs): void {
  */
 export function verifyChecksum(key: Buffer, stored: Buffer): Buffer {
   const end = stored.length - CHECKSUM_BYTES;
-  if (end < 0 || checksumOf(stored, 0, end, hashKey(key, 0, key.length)) !== stored.readInt32BE(end))
+  const seed = hashKey(asSlab(key), 0, key.length);
+  const value = asSlab(stored);
+  if (end < 0 || checksumOf(value, 0, end, seed) !== value.words.getInt32(end))
     throw new CorruptionError(
       `storage engine: checksum mismatch for key ${key.subarray(0, 64).toString('hex')}`,
     );
   return sliceOf(stored, 0, end);
 }
 
-function hashKey(bytes: Buffer, start: number, end: number): number {
+/** The result is valid until the next call. */
+function asSlab(bytes: Buffer): Slab {
+  if (bytes.length > scratch.bytes.length) return new Slab(bytes);
+  scratch.bytes.set(bytes);
+  return scratch;
+}
+
+function hashKey({ words }: Slab, start: number, length: number): number {
+  const prime = 0x01000193;
+  const end = start + length;
   let hash = 0x811c9dc5 | 0;
-  for (let at = start; at < end; at++) hash = Math.imul(hash ^ bytes[at]!, 0x01000193);
+  let at = start;
+  for (; at + 4 <= end; at += 4) {
+    const word = words.getInt32(at, true);
+    hash = Math.imul(Math.imul(hash ^ (word & 0xff), prime) ^ ((word >> 8) & 0xff), prime);
+    hash = Math.imul(Math.imul(hash ^ ((word >> 16) & 0xff), prime) ^ (word >>> 24), prime);
+  }
+  for (; at < end; at++) hash = Math.imul(hash ^ words.getUint8(at), prime);
   return hash;
 }
 
-function checksumOf(bytes: Buffer, start: number, end: number, seed: number): number {
-  if (end - start > SHORT_VALUE_BYTES) return crc32c(sliceOf(bytes, start, end - start), seed >>> 0) | 0;
+function checksumOf(slab: Slab, start: number, length: number, seed: number): number {
+  if (length > SHORT_VALUE_BYTES) return crc32c(slab.slice(start, length), seed >>> 0) | 0;
+  const { words } = slab;
+  const table = CRC_TABLE;
+  const end = start + length;
   let crc = ~seed;
-  for (let at = start; at < end; at++) crc = (crc >>> 8) ^ CRC_TABLE[(crc ^ bytes[at]!) & 0xff]!;
+  let at = start;
+  for (; at + 4 <= end; at += 4) {
+    crc ^= words.getInt32(at, true);
+    crc =
+      table[768 + (crc & 0xff)]! ^
+      table[512 + ((crc >> 8) & 0xff)]! ^
+      table[256 + ((crc >> 16) & 0xff)]! ^
+      table[crc >>> 24]!;
+  }
+  for (; at < end; at++) crc = (crc >>> 8) ^ table[(crc ^ words.getUint8(at)) & 0xff]!;
   return ~crc;
 }

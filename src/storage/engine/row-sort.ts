@@ -5,16 +5,16 @@
  * The order only saves time and space, so it may be imperfect: keys that differ only in trailing zeros count as equal,
  * and the sort gives up on input that would take too long.
  */
-import type { Slicer } from '../../util/bytes.js';
-import type { EngineBatch, EngineWrite } from './engine.js';
+
 import {
   ADDRESS_SCALE,
   keyBytesAt,
+  PackedBatch,
   ROW_HEADER_BYTES,
   rowBytesAt,
   type Slabs,
-  writeAt,
 } from './packed-batch.js';
+import type { Slab } from './slab.js';
 
 /** Fewer rows are sorted by comparison. */
 const COUNTED_ROWS_MIN = 32;
@@ -23,32 +23,15 @@ const PASSES_MAX = 32;
 /** For a counting sort: the next place of each byte. */
 const starts = new Int32Array(257);
 
-export function sortRows(slabs: Slabs): EngineBatch {
+export function sortRows(slabs: Slabs): PackedBatch {
+  const contents = slabs.contents();
   const addresses: number[] = [];
-  for (const [number, slab] of slabs.contents().entries())
-    for (let at = 0; at < slab.length; at += rowBytesAt(slab, at))
+  for (const [number, { length }] of contents.entries())
+    for (let at = 0; at < length; at += rowBytesAt(slabs.all[number]!, at))
       addresses.push(number * ADDRESS_SCALE + at);
-  const rows = Float64Array.from(addresses);
+  const rows = new Float64Array(addresses);
   new RowSorter(slabs.all).sort(rows, 0, PASSES_MAX);
-  return {
-    [Symbol.iterator]: () => new AddressIterator(slabs.all, rows),
-  };
-}
-
-class AddressIterator implements Iterator<EngineWrite> {
-  private at = 0;
-
-  constructor(
-    private readonly slabs: readonly Slicer[],
-    private readonly addresses: Float64Array,
-  ) {}
-
-  next(): IteratorResult<EngineWrite> {
-    if (this.at === this.addresses.length) return { done: true, value: undefined };
-    const address = this.addresses[this.at++]!;
-    const number = Math.floor(address / ADDRESS_SCALE);
-    return { done: false, value: writeAt(this.slabs[number]!, (address - number * ADDRESS_SCALE) | 0) };
-  }
+  return new PackedBatch(contents, rows);
 }
 
 class RowSorter {
@@ -57,7 +40,7 @@ class RowSorter {
   private start = 0;
   private length = 0;
 
-  constructor(private readonly slabs: readonly Slicer[]) {}
+  constructor(private readonly slabs: readonly Slab[]) {}
 
   /** The keys are known to be equal up to `from`. */
   sort(rows: Float64Array, from: number, passes: number): void {
@@ -103,7 +86,7 @@ class RowSorter {
     const offset = (row - number * ADDRESS_SCALE) | 0;
     this.bytes = this.slabs[number]!.bytes;
     this.start = offset + ROW_HEADER_BYTES;
-    this.length = keyBytesAt(this.bytes, offset);
+    this.length = keyBytesAt(this.slabs[number]!, offset);
   }
 
   private byteAt(at: number): number {

@@ -50,7 +50,8 @@ export class BlockCursor {
     const length = this.keyBytes + TAG_BYTES;
     if (length > this.key.length) this.key = Buffer.concat([this.key], length);
     const { key } = this;
-    for (let at = sharedBytes; at < length; at++) key[at] = block[this.valueStart - length + at]!;
+    const start = this.valueStart - length;
+    for (let at = sharedBytes; at < length; at++) key[at] = block[start + at]!;
     this.isDeletion = key[this.keyBytes] === TYPE_DELETION;
     return true;
   }

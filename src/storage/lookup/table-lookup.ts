@@ -47,6 +47,10 @@ export class TableLookup {
     this.files = new FileReader(files, tableFileName);
   }
 
+  get memoryBytes(): number {
+    return this.tables.memoryBytes;
+  }
+
   update({ recentKeys, changes, indexBytesMax }: TableUpdate): void {
     this.recentKeys ??= new RecentKeys(recentKeys);
     if (changes === undefined) return void this.close();

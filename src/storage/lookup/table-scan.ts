@@ -45,6 +45,7 @@ class RunCursor {
   /** A copy of the current entry's key. */
   key!: Buffer;
   private nextTable: number;
+  private isTableInRange = false;
   private blocks: Iterator<Buffer> | undefined;
 
   constructor(
@@ -64,7 +65,7 @@ class RunCursor {
   next(): boolean {
     while (!this.entry.next()) if (!this.openNextBlock()) return false;
     this.key = this.entry.copyKey();
-    return this.compare(this.range.to) < 0;
+    return this.isTableInRange || this.compare(this.range.to) < 0;
   }
 
   compare(key: Buffer): number {
@@ -76,6 +77,7 @@ class RunCursor {
     while (block === undefined || block.done) {
       const table = this.run.tables[this.nextTable++];
       if (table === undefined || table.smallest.compare(this.range.to) >= 0) return false;
+      this.isTableInRange = table.largest.compare(this.range.to) < 0;
       this.blocks = table.blocksFrom(this.range.from, this.source);
       block = this.blocks.next();
     }

@@ -1,15 +1,10 @@
 /** The storage thread's side of a threaded engine: serves the host's calls with an ordinary engine. */
 import type { Log } from '../../runtime/env.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
-import {
-  EMPTY_ENGINE_STATS,
-  type Engine,
-  type EngineStats,
-  NOT_READY,
-  type ReadOptions,
-} from '../engine/engine.js';
+import { EMPTY_ENGINE_STATS, type EngineStats, NOT_READY, type ReadOptions } from '../engine/engine.js';
 import type { DatabaseOwner } from '../engine/level-engine.js';
 import { PackedBatch, Slabs } from '../engine/packed-batch.js';
+import type { PackedStep, PackingEngine } from '../engine/packed-reads.js';
 import { sortRows } from '../engine/row-sort.js';
 import { tryGetNow } from '../engine/rows.js';
 import type { InlinePolicy } from '../file-reader.js';
@@ -17,10 +12,8 @@ import type { ValueLogOwner } from '../values/options.js';
 import { Channel, type Port } from './channel.js';
 import { PrefetchRing } from './prefetch-ring.js';
 import { PrefetchServer } from './prefetcher.js';
-import { decodeRange, type HostCalls, type Step, type ThreadCalls } from './protocol.js';
+import { decodeRange, type HostCalls, type ThreadCalls } from './protocol.js';
 
-/** A step ends once it has this many bytes. */
-const STEP_BYTES = 1024 * 1024;
 const NO_KEY = Buffer.alloc(0);
 
 /** The host, as the engine sees it. */
@@ -31,7 +24,7 @@ export interface Host extends Omit<ValueLogOwner, 'settings'> {
 }
 
 export interface OpenEngine {
-  readonly engine: Engine;
+  readonly engine: PackingEngine;
   readonly readInline: InlinePolicy;
 }
 
@@ -39,11 +32,12 @@ type Call<Name extends keyof ThreadCalls> = Parameters<ThreadCalls[Name]>[0];
 
 export class EngineServer implements ThreadCalls {
   private readonly channel: Channel<HostCalls>;
-  private engine!: Engine;
+  private engine!: PackingEngine;
   private readInline!: InlinePolicy;
   private prefetches!: PrefetchServer;
   /** The host's answer as of its latest call. */
   private mayCreate = false;
+  private sharedRows!: Uint8Array;
   private batch = new Slabs();
   private writesInFlight = 0;
 
@@ -54,7 +48,8 @@ export class EngineServer implements ThreadCalls {
     this.channel = new Channel(port, this);
   }
 
-  async open(ring: SharedArrayBuffer): Promise<EngineStats> {
+  async open({ ring, rows }: Call<'open'>): Promise<EngineStats> {
+    this.sharedRows = new Uint8Array(rows);
     const { channel } = this;
     const logAt = (level: keyof Log) => (message: string, fields?: object) =>
       channel.notify('log', { level, message, fields });
@@ -89,7 +84,7 @@ export class EngineServer implements ThreadCalls {
     // Separate reads see a single point in time only while nothing is being written.
     if (this.writesInFlight > 0 || !rowKeys.every((key) => this.tryReadInline(key, options, slabs))) {
       slabs.release();
-      for (const value of await this.engine.getMany(rowKeys, options)) slabs.addRow(NO_KEY, value);
+      return lend(await this.engine.getPacked(rowKeys, options));
     }
     return lend(slabs);
   }
@@ -101,26 +96,9 @@ export class EngineServer implements ThreadCalls {
     return true;
   }
 
-  /** Joins the engine's short steps, because each call costs the host an iteration of its event loop. */
-  async readStep({ range, count }: Call<'readStep'>): Promise<Step> {
-    const iterator = this.engine.iterate(decodeRange(range));
-    const slabs = new Slabs();
-    const valueBytes: (number | undefined)[] = [];
-    let isLast = false;
-    try {
-      for (let bytes = 0; !isLast && valueBytes.length < count && bytes < STEP_BYTES; ) {
-        const rows = await iterator.next(count - valueBytes.length);
-        isLast = rows.length === 0;
-        for (const [key, value, wholeBytes] of rows) {
-          slabs.addRow(key, range.keysOnly ? NO_KEY : value);
-          valueBytes.push(wholeBytes);
-          bytes += key.length + value.length;
-        }
-      }
-    } finally {
-      await iterator.close();
-    }
-    return { slabs: lend(slabs), valueBytes, isLast };
+  async readStep({ range, count }: Call<'readStep'>): Promise<PackedStep> {
+    const step = await this.engine.readPacked(decodeRange(range), count);
+    return { ...step, rows: lend(step.rows) };
   }
 
   async approximateSize(range: Call<'approximateSize'>): Promise<number> {
@@ -130,6 +108,10 @@ export class EngineServer implements ThreadCalls {
   /** Copies the rows, so that the message dies young. */
   addRows(rows: Uint8Array): void {
     this.batch.addRows(rows);
+  }
+
+  addSharedRows({ from, to }: Call<'addSharedRows'>): void {
+    this.addRows(this.sharedRows.subarray(from, to));
   }
 
   discardRows(): void {

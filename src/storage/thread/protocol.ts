@@ -6,6 +6,7 @@ import type { Log } from '../../runtime/env.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import type { EngineRange, EngineStats, ReadOptions, ReclaimScope, WriteOptions } from '../engine/engine.js';
 import type { DatabaseOptions } from '../engine/level-engine.js';
+import type { PackedStep } from '../engine/packed-reads.js';
 import type { TableUpdate } from '../lookup/table-lookup.js';
 import type { ErrorCopy } from './error-copies.js';
 
@@ -14,27 +15,22 @@ type Packed = readonly Uint8Array[];
 
 export type SentRange = Omit<EngineRange, 'from' | 'to'> & { readonly from: string; readonly to: string };
 
-export interface Step {
-  readonly slabs: Packed;
-  /** The third element of each `EngineRow`. */
-  readonly valueBytes: readonly (number | undefined)[];
-  readonly isLast: boolean;
-}
-
 export interface ThreadCalls {
-  /** Takes the memory of a `PrefetchRing`. */
-  open(ring: SharedArrayBuffer): Promise<EngineStats>;
+  /** Takes the memory of a `PrefetchRing`, and that of `addSharedRows`. */
+  open(memory: { readonly ring: SharedArrayBuffer; readonly rows: SharedArrayBuffer }): Promise<EngineStats>;
   /** Says that keys have been queued in that ring. */
   prefetch(): void;
-  /** Returns the values under empty keys. A missing value is a deletion. */
+  /** See `PackingEngine.getPacked`. */
   getMany(call: {
     readonly keys: readonly string[];
     readonly options: ReadOptions | undefined;
   }): Promise<Packed>;
-  readStep(call: { readonly range: SentRange; readonly count: number }): Promise<Step>;
+  readStep(call: { readonly range: SentRange; readonly count: number }): Promise<PackedStep>;
   approximateSize(range: SentRange): Promise<number>;
   /** Adds packed rows to the batch of the next `write`. */
   addRows(slab: Uint8Array): void;
+  /** The same for a range of the shared memory, which may be reused once a later call has returned. */
+  addSharedRows(range: { readonly from: number; readonly to: number }): void;
   discardRows(): void;
   write(call: { readonly options: WriteOptions; readonly mayCreate: boolean }): Promise<EngineStats>;
   reclaimSpace(call: {

@@ -23,6 +23,10 @@ export class SharedDatabase implements DatabaseOwner {
 
   constructor(private readonly path: string) {}
 
+  get indexBytes(): number {
+    return this.lookup?.memoryBytes ?? 0;
+  }
+
   async open(options: DatabaseOptions): Promise<void> {
     const database = new ClassicLevel(this.path, options) as NativeDatabase;
     await database.open();

@@ -15,15 +15,15 @@ import {
   type EngineBatch,
   type EngineIterator,
   type EngineRange,
-  type EngineRow,
   type EngineStats,
   type InlineRead,
   type ReadOptions,
   type ReclaimScope,
   type WriteOptions,
 } from '../engine/engine.js';
-import { PackedBatch, packInSteps, SLAB_BYTES_MAX } from '../engine/packed-batch.js';
-import { rangeAfter } from '../engine/rows.js';
+import { copyRows, PackedBatch, packInSteps, SLAB_BYTES_MAX } from '../engine/packed-batch.js';
+import { iteratePacked, unpackValues } from '../engine/packed-reads.js';
+import { Slab } from '../engine/slab.js';
 import { FileReader } from '../file-reader.js';
 import { parseValueFileName, valueFilePath } from '../values/block.js';
 import { InlineReader } from '../values/inline-reader.js';
@@ -39,8 +39,10 @@ import { SharedDatabase } from './shared-database.js';
  */
 const SLICE_MS = { min: 1, max: 10 };
 
+const SHARED_ROWS_BYTES = 16 * SLAB_BYTES_MAX;
+
 export interface ThreadedEngineDeps extends Omit<ValueLogDeps, 'settings' | 'readInline'> {
-  readonly env: Pick<Env, 'defer' | 'log' | 'monotonicMs'>;
+  readonly env: Pick<Env, 'defer' | 'log' | 'monotonicMs' | 'memory'>;
   /** The directory of the LevelDB database. */
   readonly path: string;
   fatal(error: Error): void;
@@ -61,7 +63,12 @@ class ThreadedEngine implements Engine {
   private readonly prefetcher: Prefetcher;
   /** Resolves when all earlier batches have been sent, so that writes keep their order. */
   private sent: Promise<unknown> = Promise.resolve();
-  private readonly slab = Buffer.allocUnsafeSlow(SLAB_BYTES_MAX);
+  private readonly slab = new Slab(Buffer.allocUnsafeSlow(SLAB_BYTES_MAX));
+  /** A message would be copied twice, and leave garbage in both threads. */
+  private readonly sharedRows = Buffer.from(new SharedArrayBuffer(SHARED_ROWS_BYTES));
+  /** The thread may not have taken this much of `sharedRows` yet. */
+  private sharedBytes = 0;
+  private writesInFlight = 0;
   private lastStats = EMPTY_ENGINE_STATS;
   private isRefreshingStats = false;
   private isOpen = false;
@@ -82,7 +89,10 @@ class ThreadedEngine implements Engine {
 
   async open(): Promise<void> {
     try {
-      this.lastStats = await this.channel.call('open', this.prefetcher.ring.memory);
+      this.lastStats = await this.channel.call('open', {
+        ring: this.prefetcher.ring.memory,
+        rows: this.sharedRows.buffer,
+      });
       this.isOpen = true;
     } catch (error) {
       await this.release();
@@ -103,8 +113,7 @@ class ThreadedEngine implements Engine {
   }
 
   async getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
-    const slabs = await this.channel.call('getMany', { keys: keys.map(toLatin1), options });
-    return Array.from(new PackedBatch(slabs), (row) => (row.kind === 'put' ? row.value : undefined));
+    return unpackValues(await this.channel.call('getMany', { keys: keys.map(toLatin1), options }));
   }
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
@@ -113,17 +122,33 @@ class ThreadedEngine implements Engine {
       this.channel.call('write', { options, mayCreate: this.deps.mayCreate() }),
     );
     this.sent = sending.catch(() => this.channel.notify('discardRows'));
-    this.lastStats = await written.finally(() => this.prefetcher.discardAll());
+    this.writesInFlight++;
+    this.lastStats = await written.finally(() => {
+      this.writesInFlight--;
+      this.prefetcher.discardAll();
+    });
+    if (this.writesInFlight === 0) this.sharedBytes = 0;
   }
 
   private async sendRows(batch: EngineBatch): Promise<void> {
     let sliceEndMs = this.deps.env.monotonicMs() + SLICE_MS.min;
     for (const part of batch.parts?.() ?? [batch]) {
       for (const rows of part instanceof PackedBatch ? part.slabs : packInSteps(part, this.slab)) {
-        this.channel.notify('addRows', rows);
+        if (rows.length > SHARED_ROWS_BYTES) this.channel.notify('addRows', rows);
+        else await this.shareRows(rows);
         if (this.deps.env.monotonicMs() >= sliceEndMs) sliceEndMs = await this.nextSlice();
       }
     }
+  }
+
+  private async shareRows(rows: Uint8Array): Promise<void> {
+    if (this.sharedBytes + rows.length > SHARED_ROWS_BYTES) {
+      await this.channel.call('stats');
+      this.sharedBytes = 0;
+    }
+    const from = this.sharedBytes;
+    this.sharedBytes = copyRows(rows, this.sharedRows, from);
+    this.channel.notify('addSharedRows', { from, to: this.sharedBytes });
   }
 
   /** Lets the event loop run, and returns the time at which the next slice ends. */
@@ -136,24 +161,9 @@ class ThreadedEngine implements Engine {
   }
 
   iterate(range: EngineRange): EngineIterator {
-    let unread: EngineRange | undefined = range;
-    return {
-      next: async (count) => {
-        if (unread === undefined) return [];
-        const step = await this.channel.call('readStep', { range: encodeRange(unread), count });
-        const rows: EngineRow[] = [];
-        for (const row of new PackedBatch(step.slabs)) {
-          const valueBytes = step.valueBytes[rows.length];
-          if (row.kind === 'put')
-            rows.push(valueBytes === undefined ? [row.key, row.value] : [row.key, row.value, valueBytes]);
-        }
-        unread = step.isLast || rows.length === 0 ? undefined : rangeAfter(range, rows.at(-1)![0]);
-        return rows;
-      },
-      close: async () => {
-        unread = undefined;
-      },
-    };
+    return iteratePacked(range, (unread, count) =>
+      this.channel.call('readStep', { range: encodeRange(unread), count }),
+    );
   }
 
   approximateSize(range: EngineRange): Promise<number> {
@@ -166,6 +176,7 @@ class ThreadedEngine implements Engine {
       mayCreate: this.deps.mayCreate(),
     });
     this.lastStats = stats;
+    this.deps.env.memory.tableIndexes.set(stats.indexBytes + this.database.indexBytes);
     return hasMore;
   }
 

@@ -12,13 +12,16 @@
  *   block  u32 checksum | u32 block length | varint count | count entries | Snappy-compressed values
  *   entry  varint key length | key | varint value length
  *
- * The checksum is the CRC32C of everything after it, seeded with the block's location. A block that was
- * written to or read from the wrong place therefore fails verification.
+ * The checksum is the CRC32 of everything after it, seeded with the block's location. A block that was
+ * written to or read from the wrong place therefore fails verification. Older blocks have a CRC32C, which takes
+ * three times as long.
  */
-import { crc32c } from '@node-rs/crc32';
-import { allocateShortLived, ByteReader, ByteWriter, FormatError, sliceOf } from '../../util/bytes.js';
+import { crc32, crc32c } from '@node-rs/crc32';
+import { ByteReader, sliceOf, writeVarint32 } from '../../util/bytes.js';
 import { CorruptionError } from '../corruption.js';
 import type { Slabs } from '../engine/packed-batch.js';
+import { keyBytesAt, ROW_HEADER_BYTES, valueBytesAt } from '../engine/packed-batch.js';
+import { Slab } from '../engine/slab.js';
 import { compressedBytesMax, compressSnappy, decompressSnappy, storeAsSnappy } from '../snappy.js';
 
 const CHECKSUM_BYTES = 4;
@@ -67,35 +70,51 @@ const INCOMPRESSIBLE = { ratio: 0.95, blocksMin: 32, retryBlocks: 8, skippedByte
 
 /** Encodes one block after another. */
 export class BlockEncoder {
-  private readonly rows = new ByteWriter(8 * 1024);
+  private rows = new Slab(Buffer.allocUnsafeSlow(8 * 1024));
+  private used = 0;
   /** The number of blocks since one has shrunk. */
   private incompressibleBlocks = 0;
 
-  /** Adds a row to the open block, and returns its position. */
-  add(key: Buffer, value: Buffer): number {
-    const position = this.rows.length;
-    this.rows.bytes(key).bytes(value);
+  /** Adds a packed row to the open block, and returns its position. */
+  add(slab: Slab, at: number): number {
+    const keyBytes = keyBytesAt(slab, at);
+    const valueBytes = valueBytesAt(slab, at);
+    const position = this.used;
+    const endMax = position + ROW_OVERHEAD_BYTES + keyBytes + valueBytes;
+    if (endMax > this.rows.bytes.length) {
+      const grown = new Slab(Buffer.allocUnsafeSlow(Math.max(endMax, 2 * this.rows.bytes.length)));
+      this.rows.copy(0, position, grown, 0);
+      this.rows = grown;
+    }
+    const { rows } = this;
+    const keyStart = at + ROW_HEADER_BYTES;
+    const keyEnd = slab.copy(keyStart, keyBytes, rows, writeVarint32(keyBytes, rows.bytes, position));
+    this.used = slab.copy(
+      keyStart + keyBytes,
+      valueBytes,
+      rows,
+      writeVarint32(valueBytes, rows.bytes, keyEnd),
+    );
     return position;
   }
 
   /** Appends the open block to `out`, and returns its length. */
   close(location: BlockLocation, out: Slabs): number {
-    const rows = this.rows.take();
+    const rows = this.rows.slice(0, this.used);
+    this.used = 0;
     const slab = out.reserve(BLOCK_HEADER_BYTES + 1 + compressedBytesMax(rows.length));
     const start = out.used;
-    slab[start + BLOCK_HEADER_BYTES] = 0;
+    slab.bytes[start + BLOCK_HEADER_BYTES] = 0;
     const { incompressibleBlocks: blocks } = this;
     const isTried =
       blocks < INCOMPRESSIBLE.blocksMin ||
       blocks % INCOMPRESSIBLE.retryBlocks === 0 ||
       rows.length > INCOMPRESSIBLE.skippedBytesMax;
-    out.used = (isTried ? compressSnappy : storeAsSnappy)(rows, slab, start + BLOCK_HEADER_BYTES + 1);
+    out.used = (isTried ? compressSnappy : storeAsSnappy)(rows, slab.bytes, start + BLOCK_HEADER_BYTES + 1);
     this.incompressibleBlocks = out.used - start < INCOMPRESSIBLE.ratio * rows.length ? 0 : blocks + 1;
-    slab.writeUInt32BE(out.used - start, start + CHECKSUM_BYTES);
-    slab.writeUInt32BE(
-      crc32c(sliceOf(slab, start + CHECKSUM_BYTES, out.used - start - CHECKSUM_BYTES), seedOf(location)),
-      start,
-    );
+    slab.words.setUint32(start + CHECKSUM_BYTES, out.used - start);
+    const checked = slab.slice(start + CHECKSUM_BYTES, out.used - start - CHECKSUM_BYTES);
+    slab.words.setUint32(start, crc32(checked, seedOf(location)));
     return out.used - start;
   }
 }
@@ -107,15 +126,16 @@ export function blockLengthAt(bytes: Buffer, start: number): number {
 
 /** A block whose checksum has been verified. */
 export class Block {
+  private unpacked: Buffer | undefined;
+  private prefixBytes = 0;
+
   /** Throws `CorruptionError` if `bytes` is not the block that was written at this location. */
   constructor(
     private readonly bytes: Buffer,
     readonly location: BlockLocation,
   ) {
-    const isValid =
-      bytes.length > BLOCK_HEADER_BYTES &&
-      crc32c(sliceOf(bytes, CHECKSUM_BYTES), seedOf(location)) === bytes.readUInt32BE(0);
-    if (!isValid) throw corruptBlock(location, 'checksum mismatch');
+    if (bytes.length <= BLOCK_HEADER_BYTES || !(this.matches(crc32) || this.matches(crc32c)))
+      throw corruptBlock(location, 'checksum mismatch');
   }
 
   rows(): BlockRow[] {
@@ -127,35 +147,20 @@ export class Block {
     return rows;
   }
 
-  /** Returns a copy of the key's value. Throws `CorruptionError` if another row is at its position. */
-  value(key: Buffer, extent: ValueExtent): Buffer {
-    const found = this.borrowValue(key, extent);
-    const value = allocateShortLived(found.length);
-    value.set(found);
-    return value;
+  /** Decompresses at least a prefix of the rows, for the calls to `borrowValue` that follow before another block is read. */
+  unpack(prefixBytes = Number.POSITIVE_INFINITY): void {
+    if (!this.isLegacy)
+      this.unpacked = decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, prefixBytes, scratchFor);
+    this.prefixBytes = prefixBytes;
   }
 
-  /** Like `value`, but the result is valid only until the next read of any block. */
-  borrowValue(key: Buffer, extent: ValueExtent): Buffer {
-    const end = extent.position + ROW_OVERHEAD_BYTES + key.length + extent.valueBytes;
-    const rows = this.isLegacy
-      ? undefined
-      : new ByteReader(decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, end, scratchFor));
-    return this.slice(key, extent, rows);
-  }
-
-  /** Like `value`, for several keys. The results may share a larger buffer. */
-  values(wanted: readonly { readonly key: Buffer; readonly pointer: ValueExtent }[]): Buffer[] {
-    if (wanted.length === 1 || this.isLegacy)
-      return wanted.map(({ key, pointer }) => this.value(key, pointer));
-    const rows = new ByteReader(
-      decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, Infinity, allocateShortLived),
-    );
-    return wanted.map(({ key, pointer }) => this.slice(key, pointer, rows));
-  }
-
-  private slice(key: Buffer, { position, valueBytes }: ValueExtent, rows: ByteReader | undefined): Buffer {
-    const found = rows === undefined ? this.legacyValue(key, position) : this.find(rows, key, position);
+  /** The result is valid until the next read of any block. Throws `CorruptionError` if another row is at the position. */
+  borrowValue(key: Buffer, { position, valueBytes }: ValueExtent): Buffer {
+    const end = position + ROW_OVERHEAD_BYTES + key.length + valueBytes;
+    if (end > this.prefixBytes) this.unpack(end);
+    const found = this.unpacked
+      ? findValue(this.unpacked, key, position, valueBytes)
+      : this.legacyValue(key, position);
     if (found?.length !== valueBytes)
       throw corruptBlock(
         this.location,
@@ -164,16 +169,10 @@ export class Block {
     return found;
   }
 
-  private find(input: ByteReader, key: Buffer, position: number): Buffer | undefined {
-    try {
-      input.position = position;
-      if (input.varint() !== key.length) return undefined;
-      for (let at = 0; at < key.length; at++) if (input.u8() !== key[at]) return undefined;
-      return input.bytes();
-    } catch (error) {
-      if (error instanceof FormatError) return undefined;
-      throw error;
-    }
+  private matches(checksum: typeof crc32): boolean {
+    return (
+      checksum(sliceOf(this.bytes, CHECKSUM_BYTES), seedOf(this.location)) === this.bytes.readUInt32BE(0)
+    );
   }
 
   private get isLegacy(): boolean {
@@ -192,6 +191,23 @@ export class Block {
     const values = new ByteReader(decompressSnappy(this.bytes, input.position, Infinity, allocate));
     return entries.map(([key, valueBytes], position) => ({ position, key, value: values.raw(valueBytes) }));
   }
+}
+
+/** Returns undefined unless the row at the position has this key, and a value of this length. */
+function findValue(rows: Buffer, key: Buffer, position: number, valueBytes: number): Buffer | undefined {
+  const keyStart = skipLength(rows, position, key.length);
+  const valueStart = skipLength(rows, keyStart + key.length, valueBytes);
+  if (valueStart + valueBytes > rows.length) return undefined;
+  for (let at = key.length - 1; at >= 0; at--) if (rows[keyStart + at] !== key[at]) return undefined;
+  return sliceOf(rows, valueStart, valueBytes);
+}
+
+/** Returns the offset after the varint, or one beyond the rows if it is not the expected one. */
+function skipLength(rows: Buffer, start: number, expected: number): number {
+  let at = start;
+  let rest = expected;
+  for (; rest >= 128 && rows[at] === ((rest & 127) | 128); rest >>>= 7) at++;
+  return rest < 128 && rows[at] === rest ? at + 1 : rows.length + 1;
 }
 
 export function corruptBlock({ file, offset }: BlockLocation, problem: string): CorruptionError {

@@ -4,10 +4,11 @@
  * the tree is written, so both are held in memory in between.
  */
 import type { EngineBatch, EngineWrite } from '../engine/engine.js';
-import { PackedBatch, Slabs } from '../engine/packed-batch.js';
+import { isDeletedAt, keyAt, PackedBatch, Slabs, valueAt, valueBytesAt } from '../engine/packed-batch.js';
+import type { Slab } from '../engine/slab.js';
 import { BlockEncoder } from './block.js';
 import type { RowLayout, ValueLogSettings } from './options.js';
-import { addPointerRow, escapeValue, sampleRow } from './tree-rows.js';
+import { addPointerRow, escapeValue, isMarked, sampleRow } from './tree-rows.js';
 
 /** A block is closed early once this many rows are waiting for it. */
 const PENDING_ROWS_MAX = 256;
@@ -22,8 +23,9 @@ export interface LogTail {
 }
 
 interface PendingRow {
-  readonly key: Buffer;
-  readonly value: Buffer | undefined;
+  readonly slab: Slab;
+  readonly at: number;
+  readonly headBytes: number;
   /** The position in the open block, or `IN_TREE`. */
   readonly position: number;
 }
@@ -31,6 +33,8 @@ interface PendingRow {
 export class SeparatedBatch {
   private readonly tree = new Slabs();
   private readonly blocks = new Slabs();
+  /** The rows that the batch does not contain as they are, while they are pending. */
+  private readonly added = new Slabs();
   private readonly encoder = new BlockEncoder();
   /** The rows since the first one of the open block. A pointer needs the block's length, and rows keep their order. */
   private pending: PendingRow[] = [];
@@ -50,17 +54,26 @@ export class SeparatedBatch {
     private readonly tail: LogTail | undefined,
   ) {}
 
-  add(write: EngineWrite): void {
+  /** Adds the packed row that has this key. It must stay unchanged until `closeBlock`. */
+  add(slab: Slab, at: number, key: Buffer): void {
     this.rowCount++;
-    if (write.kind === 'delete' || !this.layout.isSeparable(write.key)) return this.addToTree(write);
-    const { key, value } = write;
+    if (isDeletedAt(slab, at) || !this.layout.isSeparable(key)) return this.addInOrder(slab, at);
+    const value = valueAt(slab, at);
     const { valueBytesMin, blockBytes } = this.settings;
     const isLarge = value.length >= valueBytesMin;
     this.hasLargeValues ||= isLarge;
-    if (this.tail === undefined || !isLarge) return this.addInOrder(key, escapeValue(value));
+    if (this.tail === undefined || !isLarge)
+      return isMarked(value)
+        ? this.addToTree({ kind: 'put', key, value: escapeValue(value) })
+        : this.addInOrder(slab, at);
     // A value that fills a block shares it with no other, so that neither pays for reading or losing the other.
     if (value.length >= blockBytes) this.closeBlock();
-    this.pending.push({ key, value, position: this.encoder.add(key, value) });
+    this.pending.push({
+      slab,
+      at,
+      headBytes: this.layout.headBytes(key, value),
+      position: this.encoder.add(slab, at),
+    });
     this.loggedRowCount++;
     this.blockValueBytes += value.length;
     if (this.blockValueBytes >= blockBytes) this.closeBlock();
@@ -68,12 +81,12 @@ export class SeparatedBatch {
 
   /** Adds a row to the tree as it is. */
   addToTree(write: EngineWrite): void {
-    this.addInOrder(write.key, write.kind === 'put' ? write.value : undefined);
+    const at = this.added.addWrite(write);
+    this.addInOrder(this.added.all.at(-1)!, at);
   }
 
-  /** Returns the bytes to append to the log. Must be called after the last `add`. */
-  finishBlocks(): readonly Buffer[] {
-    this.closeBlock();
+  /** Returns the bytes to append to the log. */
+  logBytes(): readonly Buffer[] {
     return this.blocks.contents();
   }
 
@@ -84,33 +97,36 @@ export class SeparatedBatch {
 
   /** Called once the tree has been written. */
   release(): void {
+    this.added.release();
     this.blocks.release();
     this.tree.release();
   }
 
-  private addInOrder(key: Buffer, value: Buffer | undefined): void {
-    if (this.pending.length === 0) this.tree.addRow(key, value);
-    else if (this.pending.push({ key, value, position: IN_TREE }) >= PENDING_ROWS_MAX) this.closeBlock();
+  private addInOrder(slab: Slab, at: number): void {
+    if (this.pending.length === 0) this.tree.copyRow(slab, at);
+    else if (this.pending.push({ slab, at, headBytes: 0, position: IN_TREE }) >= PENDING_ROWS_MAX)
+      this.closeBlock();
   }
 
-  private closeBlock(): void {
+  /** Must be called after the last `add`. */
+  closeBlock(): void {
     if (this.pending.length === 0) return;
     const { pending, tree } = this;
     const tail = this.tail!;
     const { file, offset } = tail;
     const blockBytes = this.encoder.close(tail, this.blocks);
-    for (const { key, value, position } of pending) {
-      if (value === undefined || position === IN_TREE) tree.addRow(key, value);
+    for (const { slab, at, headBytes, position } of pending) {
+      if (position === IN_TREE) tree.copyRow(slab, at);
       else {
-        const pointer = { file, offset, blockBytes, position, valueBytes: value.length };
-        addPointerRow(tree, key, pointer, value, this.layout.headBytes(key, value));
+        const pointer = { file, offset, blockBytes, position, valueBytes: valueBytesAt(slab, at) };
+        addPointerRow(tree, slab, at, pointer, headBytes);
       }
     }
     tail.offset += blockBytes;
     tail.unsampledBytes += blockBytes;
     if (isSampled(file, offset, blockBytes, this.settings.sampleBytes)) {
-      const { key } = pickSample(pending, this.blockValueBytes, offset);
-      tree.addWrite(sampleRow({ key, file, offset, bytes: tail.unsampledBytes }));
+      const { slab, at } = pickSample(pending, this.blockValueBytes, offset);
+      tree.addWrite(sampleRow({ key: keyAt(slab, at), file, offset, bytes: tail.unsampledBytes }));
       tail.unsampledBytes = 0;
     }
     this.pending = [];
@@ -140,7 +156,7 @@ function randomFraction(seed: number): number {
 function pickSample(rows: readonly PendingRow[], valueBytes: number, blockOffset: number): PendingRow {
   let remaining = randomFraction(blockOffset) * valueBytes;
   for (const row of rows) {
-    if (row.position !== IN_TREE) remaining -= row.value!.length;
+    if (row.position !== IN_TREE) remaining -= valueBytesAt(row.slab, row.at);
     if (remaining < 0) return row;
   }
   return rows[0]!;

@@ -17,7 +17,8 @@
  */
 import { ByteReader, ByteWriter, sliceOf, u32, writeVarint32 } from '../../util/bytes.js';
 import type { EngineRange, EngineWrite } from '../engine/engine.js';
-import { ROW_HEADER_BYTES, type Slabs, writeRowHeader } from '../engine/packed-batch.js';
+import { keyBytesAt, ROW_HEADER_BYTES, type Slabs, writeRowHeader } from '../engine/packed-batch.js';
+import type { Slab } from '../engine/slab.js';
 import type { BlockLocation, ValueExtent } from './block.js';
 
 const MARKER = 0xff;
@@ -31,17 +32,18 @@ export interface ValuePointer extends BlockLocation, ValueExtent {
   readonly blockBytes: number;
 }
 
-/** Appends the row that points to a value. */
+/** Appends a copy of a packed row, with a pointer in place of its value. */
 export function addPointerRow(
   tree: Slabs,
-  key: Buffer,
+  source: Slab,
+  at: number,
   pointer: ValuePointer,
-  value: Buffer,
   headBytes: number,
 ): void {
-  const out = tree.reserve(ROW_HEADER_BYTES + key.length + POINTER_BYTES_MAX + headBytes);
-  const start = tree.used + ROW_HEADER_BYTES + key.length;
-  out.set(key, start - key.length);
+  const keyBytes = keyBytesAt(source, at);
+  const slab = tree.reserve(ROW_HEADER_BYTES + keyBytes + POINTER_BYTES_MAX + headBytes);
+  const out = slab.bytes;
+  const start = source.copy(at + ROW_HEADER_BYTES, keyBytes, slab, tree.used + ROW_HEADER_BYTES);
   out[start] = MARKER;
   out[start + 1] = POINTER;
   let end = writeVarint32(pointer.file, out, start + 2);
@@ -49,8 +51,8 @@ export function addPointerRow(
   end = writeVarint32(pointer.blockBytes, out, end);
   end = writeVarint32(pointer.position, out, end);
   end = writeVarint32(pointer.valueBytes, out, end);
-  for (let at = 0; at < headBytes && at < value.length; at++) out[end++] = value[at]!;
-  writeRowHeader(out, tree.used, key.length, end - start);
+  end = source.copy(at + ROW_HEADER_BYTES + keyBytes, Math.min(headBytes, pointer.valueBytes), slab, end);
+  writeRowHeader(slab, tree.used, keyBytes, end - start);
   tree.used = end;
 }
 
@@ -80,7 +82,7 @@ export function isMarked(stored: Buffer): boolean {
 }
 
 export function escapeValue(value: Buffer): Buffer {
-  return isMarked(value) ? Buffer.concat([ESCAPE, value]) : value;
+  return Buffer.concat([ESCAPE, value]);
 }
 
 /** Returns the part of a value that is in the tree: the head for a pointer, and otherwise the whole value. */

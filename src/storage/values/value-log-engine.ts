@@ -19,6 +19,8 @@ import {
   type ReclaimScope,
   type WriteOptions,
 } from '../engine/engine.js';
+import type { Slabs } from '../engine/packed-batch.js';
+import type { PackedStep, PackingEngine } from '../engine/packed-reads.js';
 import { readAllRows } from '../engine/rows.js';
 import { Evacuation } from './evacuation.js';
 import { GarbageSurvey } from './garbage-survey.js';
@@ -44,7 +46,7 @@ import { ValueWriter } from './value-writer.js';
 const VERIFIED_AT_START_BYTES = 128 * 1024 * 1024;
 
 /** Recovers the value log of `tree`. A missing or corrupt file affects only the rows that point into it. */
-export async function openValueLogEngine(tree: Engine, deps: ValueLogDeps): Promise<Engine> {
+export async function openValueLogEngine(tree: Engine, deps: ValueLogDeps): Promise<PackingEngine> {
   const versionRow = await readLogVersionRow(tree);
   const progress = await readProgress(tree, versionRow === VALUE_LOG_VERSION_ROW);
   const listed = (await readAllRows(tree, FILE_ROWS)).map(([key, value]) => parseFileRow(key, value));
@@ -73,7 +75,7 @@ async function readProgress(tree: Engine, isCurrentFormat: boolean): Promise<Pro
   return { nextFile: progress?.nextFile ?? 1, migrateFrom: rows.length === 0 ? undefined : FIRST_KEY };
 }
 
-class ValueLogEngine implements Engine {
+class ValueLogEngine implements PackingEngine {
   private readonly reader: ValueReader;
   private readonly inline: InlineReader;
   private readonly evacuation: Evacuation;
@@ -112,6 +114,14 @@ class ValueLogEngine implements Engine {
 
   iterate(range: EngineRange): EngineIterator {
     return this.reader.iterate(range);
+  }
+
+  getPacked(keys: readonly Buffer[], options?: ReadOptions): Promise<Slabs> {
+    return this.reader.getPacked(keys, options);
+  }
+
+  readPacked(range: EngineRange, count: number): Promise<PackedStep<Slabs>> {
+    return this.reader.readPacked(range, count);
   }
 
   async approximateSize(range: EngineRange): Promise<number> {

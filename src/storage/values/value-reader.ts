@@ -4,35 +4,32 @@
  * Garbage collection may delete a file between the two steps. The tree then has a newer pointer, so the read
  * starts over.
  */
-
-import { Slicer } from '../../util/bytes.js';
-import { CorruptionError, catchCorruption } from '../corruption.js';
+import { CorruptionError } from '../corruption.js';
 import type { Engine, EngineIterator, EngineRange, EngineRow, ReadOptions } from '../engine/engine.js';
-import { rangeAfter } from '../engine/rows.js';
-import { INLINE_BYTES_MAX } from '../file-reader.js';
-import { Block, valueFilePath } from './block.js';
+import type { Slabs } from '../engine/packed-batch.js';
+import { iteratePacked, type PackedStep, unpackValues } from '../engine/packed-reads.js';
+import { valueFilePath } from './block.js';
 import { headIfEnough } from './inline-reader.js';
 import type { ValueLogDeps } from './options.js';
-import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
+import { inlinePart, isMarked, parsePointer } from './tree-rows.js';
+import { ValueFetch } from './value-fetch.js';
 import type { ValueFiles } from './value-files.js';
 
-/** One step of a scan ends after this many bytes of values. */
-const STEP_BYTES = 1024 * 1024;
-/** Pointers beyond `STEP_BYTES` are read in vain, so a step requests few rows while recent values were large. */
-const STEP_ROWS = { min: 256, max: 1024 };
-/** Blocks are identified by one number: the file number times this, plus the offset. */
-const FILE_BYTES_LIMIT = 2 ** 32;
+/** A step ends after this many bytes for each requested row. The larger it is, the more of its values are neighbors on disk. */
+const STEP_BYTES = { perRow: 1024, min: 1024 * 1024, max: 2 * 1024 * 1024 };
+/** Rows beyond the end of a step are read in vain, so the first read from the tree is small. */
+const TREE_ROWS = { first: 256, max: 1024 };
+const NO_BYTES = Buffer.alloc(0);
 
-type Row = EngineRow;
-type Pointers = readonly (ValuePointer | undefined)[];
-type Values = (Buffer | undefined)[];
-
-/** The values that one request needs from one block, and where the request expects each. */
-type BlockRead = { readonly key: Buffer; readonly pointer: ValuePointer; readonly at: number }[];
+/** A step whose values have not been fetched yet. */
+interface Step {
+  readonly fetch: ValueFetch;
+  readonly valueBytes: (number | undefined)[];
+  rows: number;
+  bytes: number;
+}
 
 export class ValueReader {
-  private stepRows = STEP_ROWS.min;
-
   constructor(
     private readonly deps: Pick<ValueLogDeps, 'layout' | 'listener' | 'readInline'>,
     private readonly tree: Engine,
@@ -40,184 +37,100 @@ export class ValueReader {
   ) {}
 
   async getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
+    return unpackValues((await this.getPacked(keys, options)).contents());
+  }
+
+  async getPacked(keys: readonly Buffer[], options?: ReadOptions): Promise<Slabs> {
     for (;;) {
       const { removals } = this.files;
       const stored = await this.tree.getMany(keys);
-      if (!stored.some((value) => value !== undefined && isMarked(value))) return stored;
-      const pointers = keys.map((key, at) => this.pointerOf(key, stored[at]));
-      const values = await this.resolve(keys, stored, pointers, removals, options);
-      if (values !== undefined) return values;
+      const fetch = new ValueFetch(this.deps, this.files);
+      for (let at = 0; at < keys.length; at++) this.addValue(fetch, keys[at]!, stored[at], options);
+      if (!this.isCurrent(fetch, removals)) continue;
+      await fetch.fill();
+      return fetch.rows;
     }
   }
 
   iterate(range: EngineRange): EngineIterator {
     if (range.keysOnly) return this.tree.iterate(range);
-    let unread: EngineRange | undefined = range;
-    return {
-      next: async (count) => {
-        if (unread === undefined) return [];
-        const rows = await this.readStep(unread, count);
-        unread = rows.length === 0 ? undefined : rangeAfter(range, rows.at(-1)![0]);
-        return rows;
-      },
-      close: async () => {
-        unread = undefined;
-      },
-    };
+    return iteratePacked(range, async (unread, count) => {
+      const step = await this.readPacked(unread, count, false);
+      return { ...step, rows: step.rows.contents() };
+    });
   }
 
-  private async readStep(range: EngineRange, count: number): Promise<readonly Row[]> {
-    const { layout } = this.deps;
-    const mayReadBlocks = range.headsOnly !== true && this.files.byNumber.size > 0;
+  /** By default, it joins the tree's short steps, because each call from another thread costs an iteration of its event loop. */
+  async readPacked(range: EngineRange, count: number, joins = true): Promise<PackedStep<Slabs>> {
     for (;;) {
       const { removals } = this.files;
-      const all = await readOneStep(this.tree, range, mayReadBlocks ? Math.min(count, this.stepRows) : count);
-      if (!all.some(([, value]) => isMarked(value))) return all;
-      if (range.headsOnly === true)
-        return all.map(([key, value]) => [key, layout.isSeparable(key) ? inlinePart(value) : value]);
-      const needed = range.headsOnly ? all.map((row) => this.withoutUnneededPointer(row)) : all;
-      const pointers = needed.map((row) => this.pointerOf(row[0], row[1]));
-      const rows = needed.slice(0, this.rowsPerStep(needed, pointers));
-      const keys = rows.map((row) => row[0]);
-      const stored = rows.map((row) => row[1]);
-      const values = await this.resolve(keys, stored, pointers, removals);
-      if (values !== undefined)
-        return rows.map((row, at): Row => (row.length > 2 ? row : [row[0], values[at]!]));
+      const step: Step = { fetch: new ValueFetch(this.deps, this.files), valueBytes: [], rows: 0, bytes: 0 };
+      const isLast = await this.scanTree(range, count, joins, step);
+      if (!this.isCurrent(step.fetch, removals)) continue;
+      await step.fetch.fill();
+      return { rows: step.fetch.rows, valueBytes: step.valueBytes, isLast };
     }
   }
 
-  /** Replaces a pointer with the head of its value, if the scan needs no more. */
-  private withoutUnneededPointer(row: Row): Row {
-    const [key, value] = row;
-    const pointer = this.pointerOf(key, value);
-    if (pointer === undefined) return row;
-    const head = inlinePart(value);
-    return !isMarked(head) && this.deps.layout.isHeadEnoughToScan?.(head)
-      ? [key, head, pointer.valueBytes]
-      : row;
-  }
-
-  private pointerOf(key: Buffer, stored: Buffer | undefined): ValuePointer | undefined {
-    return this.deps.layout.isSeparable(key) ? parsePointer(stored) : undefined;
-  }
-
-  private rowsPerStep(rows: readonly Row[], pointers: Pointers): number {
-    let [count, bytes] = [0, 0];
-    for (; count < rows.length && bytes < STEP_BYTES; count++)
-      bytes += pointers[count]?.valueBytes ?? rows[count]![1].length;
-    this.stepRows = Math.max(
-      STEP_ROWS.min,
-      Math.min(STEP_ROWS.max, Math.ceil((count * STEP_BYTES) / (bytes + 1))),
-    );
-    return count;
-  }
-
-  /**
-   * Returns the values for what the tree has stored, or undefined if a file has been deleted since the tree
-   * was read. `removals` is the number of files that had been deleted before.
-   */
-  private async resolve(
-    keys: readonly Buffer[],
-    stored: Readonly<Values>,
-    pointers: Pointers,
-    removals: number,
-    options?: ReadOptions,
-  ): Promise<Values | undefined> {
-    const values = stored.slice();
-    const reads = new Map<number, BlockRead>();
-    const { layout } = this.deps;
-    for (let at = 0; at < stored.length; at++) {
-      const value = stored[at];
-      if (value === undefined || !isMarked(value) || !layout.isSeparable(keys[at]!)) continue;
-      const pointer = pointers[at];
-      if (pointer === undefined || headIfEnough(layout, value, options) !== undefined) {
-        values[at] = inlinePart(value);
-        continue;
-      }
-      if (!this.files.byNumber.has(pointer.file)) {
-        if (removals !== this.files.removals) return undefined;
-        throw new CorruptionError(
-          `the value log is corrupt: a row refers to ${valueFilePath(pointer.file)}, which does not exist`,
-        );
-      }
-      const id = pointer.file * FILE_BYTES_LIMIT + pointer.offset;
-      const read = reads.get(id) ?? [];
-      read.push({ key: keys[at]!, pointer, at });
-      reads.set(id, read);
-    }
-    // All reads are requested before anything is awaited, which keeps their files from being deleted.
-    const pending: Promise<void>[] = [];
-    for (const run of adjacentRuns(reads))
-      if (!this.tryReadInline(run, values))
-        for (const read of run) pending.push(this.readValues(read, values));
-    await Promise.all(pending);
-    return values;
-  }
-
-  /** A trip through the thread pool costs more than a cached read. */
-  private tryReadInline(run: readonly BlockRead[], values: Values): boolean {
-    const { file, offset } = run[0]![0]!.pointer;
-    const length = endOf(run.at(-1)![0]!.pointer) - offset;
+  /** Returns true if the range has ended. */
+  private async scanTree(range: EngineRange, count: number, joins: boolean, step: Step): Promise<boolean> {
+    const bytesMax = Math.min(STEP_BYTES.max, Math.max(STEP_BYTES.min, count * STEP_BYTES.perRow));
+    const iterator = this.tree.iterate(range);
     try {
-      const bytes = this.deps.readInline?.(() => this.files.reader.readNow(file, offset, length));
-      if (bytes?.length !== length) return false;
-      const blocks = new Slicer(bytes);
-      for (const read of run) {
-        const { pointer } = read[0]!;
-        copyValues(
-          new Block(blocks.slice(pointer.offset - offset, pointer.blockBytes), pointer),
-          read,
-          values,
-        );
+      let wanted =
+        range.keysOnly || range.headsOnly || this.files.byNumber.size === 0 ? TREE_ROWS.max : TREE_ROWS.first;
+      while (step.rows < (joins ? count : 1) && step.bytes < bytesMax) {
+        const rows = await iterator.next(Math.min(wanted, count - step.rows));
+        if (rows.length === 0) return true;
+        for (let at = 0; at < rows.length && step.bytes < bytesMax; at++)
+          this.addRow(step, rows[at]![0], range.keysOnly ? NO_BYTES : rows[at]![1], range.headsOnly);
+        wanted = Math.min(TREE_ROWS.max, Math.ceil(((bytesMax - step.bytes) * step.rows) / step.bytes));
       }
-      return true;
-    } catch {
-      // The asynchronous read reports the error.
       return false;
+    } finally {
+      await iterator.close();
     }
   }
 
-  private async readValues(read: BlockRead, values: Values): Promise<void> {
-    const { pointer } = read[0]!;
-    let block: Block;
-    try {
-      block = await this.files.readBlock(pointer, pointer.blockBytes);
-    } catch (error) {
-      const corruption = catchCorruption(error);
-      for (const { key } of read) this.deps.listener?.onUnreadableRow(key, corruption);
-      throw corruption;
-    }
-    copyValues(block, read, values);
+  private addValue(fetch: ValueFetch, key: Buffer, stored: Buffer | undefined, options?: ReadOptions): void {
+    if (stored === undefined || !this.isEncoded(key, stored)) return void fetch.rows.addRow(NO_BYTES, stored);
+    const pointer = headIfEnough(this.deps.layout, stored, options) ? undefined : parsePointer(stored);
+    if (pointer === undefined) fetch.rows.addRow(NO_BYTES, inlinePart(stored));
+    else fetch.addPointer(key, pointer);
+  }
+
+  private addRow(step: Step, key: Buffer, stored: Buffer, headsOnly: EngineRange['headsOnly']): void {
+    const isEncoded = this.isEncoded(key, stored);
+    const pointer = isEncoded && headsOnly !== true ? parsePointer(stored) : undefined;
+    const isFetched =
+      pointer !== undefined && !(headsOnly && this.deps.layout.isHeadEnoughToScan?.(inlinePart(stored)));
+    if (isFetched) step.fetch.addPointer(key, pointer);
+    else step.fetch.rows.addRow(key, isEncoded ? inlinePart(stored) : stored);
+    if (headsOnly === 'ifEnough') step.valueBytes.push(isFetched ? undefined : pointer?.valueBytes);
+    step.rows++;
+    step.bytes += key.length + (isFetched ? pointer.valueBytes : stored.length);
+  }
+
+  private isEncoded(key: Buffer, stored: Buffer): boolean {
+    return stored.length > 0 && isMarked(stored) && this.deps.layout.isSeparable(key);
+  }
+
+  /** Returns false if a needed file has been deleted. `removals` is the number of deletions before the tree was read. */
+  private isCurrent(fetch: ValueFetch, removals: number): boolean {
+    const missing = fetch.findMissingFile();
+    if (missing !== undefined && removals === this.files.removals)
+      throw new CorruptionError(
+        `the value log is corrupt: a row refers to ${valueFilePath(missing)}, which does not exist`,
+      );
+    return missing === undefined;
   }
 }
 
-function endOf({ offset, blockBytes }: ValuePointer): number {
-  return offset + blockBytes;
-}
-
-/** A checkpoint writes in key order, so the blocks of a scan form runs, each of which takes only one read. */
-function adjacentRuns(reads: ReadonlyMap<number, BlockRead>): BlockRead[][] {
-  const runs: BlockRead[][] = [];
-  let [start, end] = [-1, -1];
-  for (const id of Float64Array.from(reads.keys()).sort()) {
-    const read = reads.get(id)!;
-    const isAdjacent = id === end;
-    end = id + read[0]!.pointer.blockBytes;
-    if (isAdjacent && end - start <= INLINE_BYTES_MAX) runs.at(-1)!.push(read);
-    else {
-      runs.push([read]);
-      start = id;
-    }
-  }
-  return runs;
-}
-
-function copyValues(block: Block, read: BlockRead, values: Values): void {
-  const found = block.values(read);
-  for (let i = 0; i < read.length; i++) values[read[i]!.at] = found[i];
-}
-
-export async function readOneStep(tree: Engine, range: EngineRange, count: number): Promise<readonly Row[]> {
+export async function readOneStep(
+  tree: Engine,
+  range: EngineRange,
+  count: number,
+): Promise<readonly EngineRow[]> {
   const iterator = tree.iterate(range);
   try {
     return await iterator.next(count);

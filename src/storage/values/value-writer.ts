@@ -8,8 +8,9 @@
  */
 import { yieldToEventLoop } from '../../runtime/env.js';
 import { isDiskFull } from '../disk-full.js';
-import { isVersionRow, VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
+import { isVersionKey, VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
 import type { Engine, EngineBatch, EngineWrite, WriteOptions } from '../engine/engine.js';
+import { keyAt, PackedBatch, rowBytesAt, Slabs } from '../engine/packed-batch.js';
 import type { ValueLogDeps } from './options.js';
 import { type LogTail, SeparatedBatch } from './separated-batch.js';
 import {
@@ -144,7 +145,7 @@ export class ValueWriter {
     const unsampledBytes = offset === 0 ? 0 : this.unsampledBytes;
     const tail: LogTail = { file: files.active?.number ?? progress.nextFile, offset, unsampledBytes };
     const rows = await this.separate(batch, tail);
-    const blocks = rows.finishBlocks();
+    const blocks = rows.logBytes();
     if (blocks.length === 0) return rows;
     const file = await files.append(tail.file, blocks);
     if (file === undefined) return undefined;
@@ -174,14 +175,20 @@ export class ValueWriter {
     const { env, settings, layout } = this.deps;
     const rows = new SeparatedBatch(settings, layout, tail);
     let [sliceRows, sliceBytes] = [0, 0];
-    for (const write of batch) {
+    const packed = new Slabs();
+    for (const row = PackedBatch.from(batch, packed).cursor(); row.advance(); ) {
+      const { slab, at } = row;
+      const key = keyAt(slab, at);
       // The range-mapped engine writes an older format version, which must not replace the value log's.
-      rows.add(isVersionRow(write) ? (this.versionRow ?? write) : write);
-      if (write.kind === 'put') sliceBytes += write.value.length;
+      if (isVersionKey(key) && this.versionRow !== undefined) rows.addToTree(this.versionRow);
+      else rows.add(slab, at, key);
+      sliceBytes += rowBytesAt(slab, at);
       if (++sliceRows < SLICE_ROWS && sliceBytes < SLICE_BYTES) continue;
       [sliceRows, sliceBytes] = [0, 0];
       await yieldToEventLoop(env);
     }
+    rows.closeBlock();
+    packed.release();
     return rows;
   }
 }

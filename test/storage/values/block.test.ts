@@ -10,10 +10,12 @@ test('incompressible values are readable, and compression resumes soon after the
   const [key, location] = [Buffer.from('key'), { file: 1, offset: 0 }];
   const storedBytes = (value: Buffer) => {
     const out = new Slabs();
-    const position = encoder.add(key, value);
+    const rows = new Slabs();
+    rows.addRow(key, value);
+    const position = encoder.add(rows.all[0]!, 0);
     const bytes = encoder.close(location, out);
     assert.deepEqual(
-      new Block(out.contents()[0]!, location).value(key, { position, valueBytes: value.length }),
+      new Block(out.contents()[0]!, location).borrowValue(key, { position, valueBytes: value.length }),
       value,
     );
     return bytes;

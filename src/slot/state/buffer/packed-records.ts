@@ -18,16 +18,16 @@ import {
   Slabs,
   valueAt,
 } from '../../../storage/engine/packed-batch.js';
+import type { Slab } from '../../../storage/engine/slab.js';
 import { invariant } from '../../../util/assert.js';
-import type { Slicer } from '../../../util/bytes.js';
 import { SortedSet } from '../../../util/sorted-set.js';
 import { nameOfRecordKey, rankOfRecordKey } from '../../model/key-encoding.js';
 import { hashName } from '../pool/name-hash.js';
 import type { RowKind, RowTable } from './row-kinds.js';
 
 const ROW_OVERHEAD_BYTES = 32;
-/** During a checkpoint, a row is also in a message, in the storage thread's batch, and in a block of the value log. */
-const COPIES = 4;
+/** During a checkpoint, a row is also in the storage thread's batch, and in a block of the value log. */
+const COPIES = 3;
 /** Sorting this many rows takes about ten milliseconds. */
 const SORT_STEP_ROWS = 16_384;
 const NO_CELLS = new Int32Array(0);
@@ -46,10 +46,10 @@ class Arena implements RowKind<number> {
   compare(stored: number, other: number): number {
     const left = this.slabOf(stored).bytes;
     const leftAt = offsetOf(stored) + ROW_HEADER_BYTES;
-    const leftBytes = keyBytesAt(left, offsetOf(stored));
+    const leftBytes = keyBytesAt(this.slabOf(stored), offsetOf(stored));
     const right = this.slabOf(other).bytes;
     const rightAt = offsetOf(other) + ROW_HEADER_BYTES;
-    const rightBytes = keyBytesAt(right, offsetOf(other));
+    const rightBytes = keyBytesAt(this.slabOf(other), offsetOf(other));
     for (let at = 0; at < leftBytes && at < rightBytes; at++) {
       const difference = left[leftAt + at]! - right[rightAt + at]!;
       if (difference !== 0) return difference;
@@ -62,7 +62,7 @@ class Arena implements RowKind<number> {
   }
 
   isDeleted(address: number): boolean {
-    return isDeletedAt(this.slabOf(address).bytes, offsetOf(address));
+    return isDeletedAt(this.slabOf(address), offsetOf(address));
   }
 
   value(address: number): Buffer {
@@ -73,7 +73,7 @@ class Arena implements RowKind<number> {
     return ROW_OVERHEAD_BYTES + (this.isDeleted(address) ? 0 : this.value(address).length);
   }
 
-  private slabOf(address: number): Slicer {
+  private slabOf(address: number): Slab {
     return this.slabs.all[Math.floor(address / ADDRESS_SCALE)]!;
   }
 }

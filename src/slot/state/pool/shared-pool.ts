@@ -33,6 +33,9 @@ const FILTER_RATIO = 0.25;
 /** The fraction of `poolBytes` that other accounts cannot take. */
 const FLOOR_RATIO = 0.25;
 
+/** The engine's indexes take up to this fraction of `poolBytes` from the pool, so that memory does not grow with the data. */
+const TABLE_INDEXES_RATIO = 0.5;
+
 export class SharedPool implements Cache {
   readonly inlineReads: InlineReads;
   /** The size of the pages that the running commands of all slots have loaded. */
@@ -58,7 +61,9 @@ export class SharedPool implements Cache {
   private get bytesMax(): number {
     const { poolBytes } = this.settings;
     const { limitBytes, usedBytes } = this.memory.root;
-    return Math.max(FLOOR_RATIO * poolBytes, Math.min(poolBytes, limitBytes - usedBytes + this.heldBytes));
+    const ownBytes =
+      poolBytes - Math.min(this.memory.tableIndexes.usedBytes, TABLE_INDEXES_RATIO * poolBytes);
+    return Math.max(FLOOR_RATIO * poolBytes, Math.min(ownBytes, limitBytes - usedBytes + this.heldBytes));
   }
 
   private get excessBytes(): number {
