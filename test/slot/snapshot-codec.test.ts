@@ -3,7 +3,9 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { crc32c } from '@node-rs/crc32';
 import fc from 'fast-check';
+import { extendChecksum } from '../../src/slot/snapshot/chunk-checksums.js';
 import {
   decodeSnapshotAck,
   decodeSnapshotMessage,
@@ -186,4 +188,9 @@ test('a truncated row leaves isComplete false, and an invalid row throws FormatE
     }),
     { numRuns: 1000 },
   );
+});
+
+test('the checksum of a stream is the CRC32C of its concatenated chunks', () => {
+  const chunks = [0, 1, 7, 4096, 262_143, 0, 262_144].map((bytes) => Buffer.alloc(bytes, `${bytes} bytes`));
+  assert.equal(chunks.reduce(extendChecksum, 0), crc32c(Buffer.concat(chunks)));
 });

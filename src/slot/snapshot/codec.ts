@@ -5,7 +5,6 @@
  * A transfer id is never reused, even after a node restart, because an acknowledgment may arrive on a later
  * connection than the message that it refers to. Malformed input throws only `FormatError`.
  */
-import { crc32c } from '@node-rs/crc32';
 import { messageCodec } from '../../cluster/peer-messages.js';
 import { FormatError } from '../../util/bytes.js';
 import {
@@ -20,6 +19,7 @@ import {
   varint,
 } from '../../util/layout.js';
 import { decodeMeta, encodeMeta } from '../state/record-codec.js';
+import { checksumOfChunk } from './chunk-checksums.js';
 
 /** Larger chunks are rejected, because they would delay other traffic on the same connection. */
 export const SNAPSHOT_CHUNK_BYTES_MAX = 256 * 1024;
@@ -43,11 +43,11 @@ const reason = convert(
 const meta = convert(rest, encodeMeta, decodeMeta);
 
 const checkedBytes: Layout<Buffer> = {
-  write: (out, bytes) => out.u32(crc32c(bytes)).raw(bytes),
+  write: (out, bytes) => out.u32(checksumOfChunk(bytes)).raw(bytes),
   read(input) {
     const checksum = input.u32();
     const bytes = limit('chunk', SNAPSHOT_CHUNK_BYTES_MAX, rest.read(input));
-    if (crc32c(bytes) !== checksum) throw new FormatError('checksum mismatch in snapshot chunk');
+    if (checksumOfChunk(bytes) !== checksum) throw new FormatError('checksum mismatch in snapshot chunk');
     return bytes;
   },
 };

@@ -29,6 +29,7 @@ import { keyInState, metaKey } from '../model/key-encoding.js';
 import { loadResidentState } from '../state/pool/resident.js';
 import { encodeMeta } from '../state/record-codec.js';
 import type { SnapshotAck, SnapshotBegin, SnapshotMessage } from './codec.js';
+import { SNAPSHOT_CHUNK_BYTES_MAX } from './codec.js';
 import type { InstallOutcome, ReceivedSnapshot } from './install.js';
 import { RowAssembler } from './row-stream.js';
 
@@ -54,6 +55,9 @@ const CHECKS_PER_TIMEOUT = 4;
 /** On a busy node, the write of a chunk may wait behind a checkpoint for this multiple of `silenceMs`. */
 const WRITE_TIMEOUT_FACTOR = 6;
 
+/** Each batch costs two syncs, so it waits briefly for this many chunks. */
+const BATCH = { chunks: 8, waitMs: 50 };
+
 export class SnapshotReceiver {
   bytes = 0;
   /** The reason why the transfer was aborted. Empty until then. */
@@ -74,6 +78,7 @@ export class SnapshotReceiver {
   private lastProgressMs: number;
   private work: Promise<void> = Promise.resolve();
   private timeoutTimer: Timer | undefined;
+  private closeBatch: () => void = () => {};
   private finish: (installed: boolean) => void = () => {};
 
   constructor(private readonly deps: SnapshotReceiverDeps) {
@@ -133,7 +138,8 @@ export class SnapshotReceiver {
     const account = this.deps.env.memory.snapshots;
     const release = (): void => account.add(-copy.length);
     account.add(copy.length);
-    if (this.queued.push(copy) === 1) this.enqueue(() => this.write(this.sequence, this.queued.splice(0)));
+    if (this.queued.push(copy) === 1) this.enqueue(() => this.writeQueued());
+    if (!this.isBatchOpen) this.closeBatch();
     this.work.then(release, release);
   }
 
@@ -146,6 +152,20 @@ export class SnapshotReceiver {
   private async reserve(): Promise<void> {
     this.stateId = await this.deps.checkpointer.reserveState();
     this.acknowledge();
+  }
+
+  /** True if more chunks are probably about to arrive, and the batch has room for them. */
+  private get isBatchOpen(): boolean {
+    return this.queued.length < BATCH.chunks && this.queued.at(-1)?.length === SNAPSHOT_CHUNK_BYTES_MAX;
+  }
+
+  private async writeQueued(): Promise<void> {
+    if (this.isBatchOpen)
+      await new Promise<void>((resolve) => {
+        this.closeBatch = resolve;
+        this.deps.env.after(BATCH.waitMs, resolve);
+      });
+    await this.write(this.sequence, this.queued.splice(0));
   }
 
   private async write(sequence: number, chunks: readonly Buffer[]): Promise<void> {

@@ -11,9 +11,11 @@
  * value from delaying other traffic on the connection. The receiver buffers one incomplete row of at most
  * `ROW_BYTES_MAX`.
  */
-import { crc32c } from '@node-rs/crc32';
-import { FormatError, Slicer } from '../../util/bytes.js';
+
+import { Slab } from '../../storage/engine/slab.js';
+import { FormatError } from '../../util/bytes.js';
 import { plural } from '../../util/plural.js';
+import { extendChecksum } from './chunk-checksums.js';
 
 export interface Row {
   readonly key: Buffer;
@@ -24,7 +26,7 @@ const HEADER_BYTES = 8;
 /** Larger than any row that a log entry can produce, even if every byte of its key is escaped. */
 const ROW_BYTES_MAX = 256 * 1024 * 1024;
 const NO_BYTES = Buffer.allocUnsafe(0);
-const header = Buffer.alloc(HEADER_BYTES);
+const header = new Slab(Buffer.alloc(HEADER_BYTES));
 
 export class RowChunker {
   rows = 0;
@@ -38,9 +40,9 @@ export class RowChunker {
   constructor(private readonly chunkBytes: number) {}
 
   add({ key, value }: Row): void {
-    header.writeUInt32BE(key.length, 0);
-    header.writeUInt32BE(value.length, 4);
-    this.append(header);
+    header.words.setUint32(0, key.length);
+    header.words.setUint32(4, value.length);
+    this.append(header.bytes);
     this.append(key);
     this.append(value);
     this.rows++;
@@ -50,7 +52,7 @@ export class RowChunker {
   *takeChunks(flush: boolean): Iterable<Buffer> {
     if (flush && this.used > 0) this.closeChunk();
     for (const chunk of this.full.splice(0)) {
-      this.checksum = crc32c(chunk, this.checksum);
+      this.checksum = extendChecksum(this.checksum, chunk);
       yield chunk;
     }
   }
@@ -92,7 +94,7 @@ export class RowAssembler {
 
   /** Adds a chunk and returns the rows that it completes. The rows alias the buffered data. */
   add(chunk: Buffer): Row[] {
-    this.checksum = crc32c(chunk, this.checksum);
+    this.checksum = extendChecksum(this.checksum, chunk);
     const rows: Row[] = [];
     for (let at = 0; at < chunk.length; ) {
       // Only a row that spans chunks is copied.
@@ -108,15 +110,15 @@ export class RowAssembler {
   }
 
   private parse(data: Buffer, rows: Row[]): void {
-    const slicer = new Slicer(data);
+    const slab = new Slab(data);
     let at = 0;
-    for (let end = this.rowEnd(data, at); end <= data.length; end = this.rowEnd(data, at)) {
-      const key = slicer.slice(at + HEADER_BYTES, data.readUInt32BE(at));
+    for (let end = this.rowEnd(slab, at); end <= data.length; end = this.rowEnd(slab, at)) {
+      const key = slab.slice(at + HEADER_BYTES, slab.words.getUint32(at));
       const keyEnd = at + HEADER_BYTES + key.length;
-      rows.push({ key, value: slicer.slice(keyEnd, end - keyEnd) });
+      rows.push({ key, value: slab.slice(keyEnd, end - keyEnd) });
       at = end;
     }
-    this.neededBytes = this.rowEnd(data, at) - at;
+    this.neededBytes = this.rowEnd(slab, at) - at;
     this.buffers = [data.subarray(at)];
     this.bytes = data.length - at;
   }
@@ -127,10 +129,10 @@ export class RowAssembler {
   }
 
   /** Returns the end offset of the row at `at`, or the end of its header if the header is incomplete. */
-  private rowEnd(bytes: Buffer, at: number): number {
+  private rowEnd({ bytes, words }: Slab, at: number): number {
     if (bytes.length - at < HEADER_BYTES) return at + HEADER_BYTES;
-    const keyBytes = bytes.readUInt32BE(at);
-    const length = HEADER_BYTES + keyBytes + bytes.readUInt32BE(at + 4);
+    const keyBytes = words.getUint32(at);
+    const length = HEADER_BYTES + keyBytes + words.getUint32(at + 4);
     if (keyBytes < 2 || length > ROW_BYTES_MAX)
       throw new FormatError(
         `invalid snapshot row: ${plural(length, 'byte')} in total, key of ${plural(keyBytes, 'byte')}`,

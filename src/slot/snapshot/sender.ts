@@ -20,7 +20,7 @@ import type { MemberId } from '../../raft/message.js';
 import { type Env, pause, type Timer } from '../../runtime/env.js';
 import { type Job, JobCanceled } from '../../runtime/jobs/job.js';
 import { isCorruption } from '../../storage/corruption.js';
-import type { EngineIterator } from '../../storage/engine/engine.js';
+import type { EngineIterator, EngineRow } from '../../storage/engine/engine.js';
 import { type ViewableEngine, ViewExpired, type ViewIterator } from '../../storage/engine/read-view.js';
 import { invariant } from '../../util/assert.js';
 import type { Checkpointer } from '../checkpoint/checkpointer.js';
@@ -74,7 +74,7 @@ export interface SnapshotSenderDeps {
 }
 
 /** Number of rows to read from the engine at a time. The engine returns fewer if the rows are large. */
-const ROWS_PER_READ = { paced: 128, unpaced: 1024 };
+const ROWS_PER_READ = { paced: 128, unpaced: 2048 };
 /** Each chunk is one step of the job, so a paced job sends partial chunks. */
 const PACED_CHUNK_FILL = 0.25;
 /** Delay before retrying a send on a full stream. */
@@ -261,7 +261,6 @@ export async function* snapshotChunks(
   job?: Job,
   check: () => void = () => {},
 ): AsyncGenerator<Buffer, void> {
-  const meta = metaKey(view.stateId);
   const nextPage = async (): ReturnType<EngineIterator['next']> => {
     check();
     return view.rows.next(ROWS_PER_READ[job?.isPaced ? 'paced' : 'unpaced']);
@@ -271,10 +270,9 @@ export async function* snapshotChunks(
     const reading = job?.isPaced ? undefined : nextPage();
     const settled = reading?.catch(() => {});
     try {
-      for (const [key, value] of page) {
-        if (key.length === meta.length && key.equals(meta)) checkMeta(view, value);
-        else chunker.add({ key: keyWithoutState(key), value });
-        if (chunker.hasFullChunk) yield* chunker.takeChunks(false);
+      for (let at = 0; at < page.length; ) {
+        at = fillChunk(view, page, at, chunker);
+        yield* chunker.takeChunks(false);
       }
     } finally {
       await settled;
@@ -283,6 +281,23 @@ export async function* snapshotChunks(
     page = await (reading ?? nextPage());
   }
   yield* chunker.takeChunks(true);
+}
+
+/** Adds rows until a chunk is full, and returns the index of the next one. */
+function fillChunk(
+  view: SnapshotView,
+  page: readonly EngineRow[],
+  from: number,
+  chunker: RowChunker,
+): number {
+  const meta = metaKey(view.stateId);
+  let at = from;
+  for (; at < page.length && !chunker.hasFullChunk; at++) {
+    const { 0: key, 1: value } = page[at]!;
+    if (key.length === meta.length && key.equals(meta)) checkMeta(view, value);
+    else chunker.add({ key: keyWithoutState(key), value });
+  }
+  return at;
 }
 
 function checkMeta(view: SnapshotView, value: Buffer): void {
