@@ -6,7 +6,8 @@
  * A compressed block is a varint with the decompressed length, followed by elements. Each element starts with
  * a tag byte, whose two low bits select a literal (0) or a copy of earlier output (1, 2 or 3).
  */
-import { Slicer, sliceOf, writeVarint32 } from '../util/bytes.js';
+import { Slicer, writeVarint32 } from '../util/bytes.js';
+import { Slab } from '../util/slab.js';
 import { CorruptionError } from './corruption.js';
 
 const MATCH_BYTES_MIN = 4;
@@ -32,6 +33,10 @@ const positions = new Uint16Array(1 << HASH_BITS);
 const work = new Uint8Array(FRAGMENT_BYTES + compressedBytesMax(FRAGMENT_BYTES));
 const words = new DataView(work.buffer);
 const output = new Slicer(Buffer.from(work.buffer));
+
+/** Callers usually decompress into the same buffer again. */
+let latestTarget = new Slab(Buffer.alloc(0));
+const KEPT_TARGET_BYTES_MAX = 128 * 1024;
 
 /** Returns the space that `compressSnappy` may need for an input of this size. */
 export function compressedBytesMax(inputBytes: number): number {
@@ -134,37 +139,53 @@ export function decompressSnappy(
     assertValid(at < Math.min(start + 5, input.length));
     total += (input[at++]! & 127) * scale;
   }
-  assertValid(total <= input.length * EXPANSION_MAX);
+  assertValid(total <= input.length * EXPANSION_MAX && total < 2 ** 30);
   const out = allocate(total);
+  const target = out === latestTarget.bytes ? latestTarget : new Slab(out);
+  if (out.length <= KEPT_TARGET_BYTES_MAX) latestTarget = target;
+  const filled = decodeElements(new Slab(input), at, target, total | 0, Math.min(prefixBytes, total + 1) | 0);
+  assertValid(filled === total || filled >= prefixBytes);
+  return filled === out.length ? out : target.slice(0, filled);
+}
+
+/** Returns the length of the output, or -1 if the input is invalid. */
+function decodeElements(
+  source: Slab,
+  start: number,
+  target: Slab,
+  total: number,
+  wantedBytes: number,
+): number {
+  const input = source.words;
+  const end = source.bytes.length | 0;
   let filled = 0;
-  while (at < input.length && filled < prefixBytes) {
-    const tag = input[at++]!;
+  for (let at = start; at < end && filled < wantedBytes; ) {
+    const tag = input.getUint8(at++);
     const kind = tag & 3;
     let length = kind === 1 ? MATCH_BYTES_MIN + ((tag >> 2) & 7) : 1 + (tag >> 2);
     const operandBytes = kind === 0 ? Math.max(0, length - SHORT_LITERAL_BYTES_MAX) : 1 << (kind - 1);
-    assertValid(at + operandBytes <= input.length);
+    if (at + operandBytes > end) return -1;
     let operand = 0;
-    for (let i = operandBytes - 1; i >= 0; i--) operand = operand * 256 + input[at + i]!;
-    at += operandBytes;
+    for (let shift = 0; shift < 8 * operandBytes; shift += 8) operand |= input.getUint8(at++) << shift;
     if (kind === 0) {
       if (operandBytes > 0) length = 1 + operand;
-      assertValid(at + length <= input.length && filled + length <= total);
-      copyBytes(input, at, length, out, filled);
+      if (operand < 0 || length > end - at || length > total - filled) return -1;
+      source.copy(at, length, target, filled);
       at += length;
     } else {
-      const from = filled - (kind === 1 ? (tag >> 5) * 256 + operand : operand);
+      const distance = kind === 1 ? ((tag >> 5) << 8) | operand : operand;
       // A long match is stored as a run of equal elements.
-      while (tag === LONGEST_COPY_TAG && isRepeated(input, at) && filled + length < prefixBytes) {
+      while (tag === LONGEST_COPY_TAG && isRepeated(source.bytes, at) && filled + length < wantedBytes) {
         length += COPY_BYTES_MAX;
         at += 3;
       }
-      assertValid(from >= 0 && from < filled && filled + length <= total);
-      repeatBytes(out, from, filled, length);
+      if (distance <= 0 || distance > filled || length > total - filled) return -1;
+      if (length <= distance) target.copy(filled - distance, length, target, filled);
+      else repeatBytes(target.bytes, filled - distance, filled, length);
     }
     filled += length;
   }
-  assertValid(filled === total || filled >= prefixBytes);
-  return filled === out.length ? out : sliceOf(out, 0, filled);
+  return filled;
 }
 
 /** Returns true if the element of three bytes at `at` equals the one before it. */
@@ -177,18 +198,12 @@ function isRepeated(input: Buffer, at: number): boolean {
   );
 }
 
-/** Copies earlier output. The source may overlap the destination, and then repeats. */
+/** Copies earlier output. The source overlaps the destination, and thus repeats. */
 function repeatBytes(out: Buffer, from: number, start: number, length: number): void {
   if (length < BULK_COPY_BYTES_MIN) for (let i = 0; i < length; i++) out[start + i] = out[from + i]!;
   else
     for (let to = start, end = start + length; to < end; to += to - from)
       out.copyWithin(to, from, Math.min(to, from + end - to));
-}
-
-function copyBytes(input: Buffer, from: number, length: number, out: Buffer, to: number): void {
-  if (length >= BULK_COPY_BYTES_MIN)
-    out.set(new Uint8Array(input.buffer, input.byteOffset + from, length), to);
-  else for (let i = 0; i < length; i++) out[to + i] = input[from + i]!;
 }
 
 function assertValid(isValid: boolean): asserts isValid {

@@ -5,9 +5,12 @@
 import type { Args } from '../../commands/core/command-spec.js';
 import type { SlowCall, SlowCalls } from '../../commands/server/node-admin.js';
 import { redactSecrets } from '../../commands/server/secrets.js';
+import { decodeArgv } from '../../slot/model/list-codec.js';
+import { ByteReader, ByteWriter, fromLatin1, sliceOf, toLatin1 } from '../../util/bytes.js';
 
 const ARGS_MAX = 32;
 const ARG_BYTES_MAX = 128;
+const scratch = new ByteWriter(2 * ARGS_MAX * ARG_BYTES_MAX);
 
 export interface SlowLogSettings {
   /** In microseconds; a negative value disables the slow log. */
@@ -27,7 +30,7 @@ export class SlowLog implements SlowCalls {
    * The calls, oldest first. Up to twice the configured number are kept, so that old calls can be removed in
    * batches.
    */
-  private calls: SlowCall[] = [];
+  private calls: (Omit<SlowCall, 'args'> & { readonly args: string })[] = [];
   private nextId = 0;
 
   constructor(
@@ -41,7 +44,10 @@ export class SlowLog implements SlowCalls {
 
   newest(count: number): readonly SlowCall[] {
     const { calls, length } = this;
-    return calls.slice(calls.length - Math.min(count, length)).reverse();
+    return calls
+      .slice(calls.length - Math.min(count, length))
+      .reverse()
+      .map((call) => ({ ...call, args: decodeArgv(new ByteReader(fromLatin1(call.args))) }));
   }
 
   reset(): void {
@@ -56,7 +62,7 @@ export class SlowLog implements SlowCalls {
       id: this.nextId++,
       atMs: this.wallMs(),
       micros,
-      args: truncateArgs(redactSecrets(name, argv)),
+      args: encodeTruncated(redactSecrets(name, argv)),
       address: caller.connection.remoteAddress,
       clientName: caller.name,
     });
@@ -65,16 +71,22 @@ export class SlowLog implements SlowCalls {
 }
 
 /**
- * Truncates the arguments as Redis does, noting how much was omitted. The result is a copy, so that it does
- * not keep a large request in memory.
+ * Truncates the arguments as Redis does, noting how much was omitted. The result is one string, because every
+ * request of a bulk load may be slow, and V8 frees Buffers that have lived this long only in a full collection.
  */
-function truncateArgs(argv: Args): Args {
+function encodeTruncated(argv: Args): string {
   const retained = argv.length > ARGS_MAX ? argv.slice(0, ARGS_MAX - 1) : argv;
-  const args = retained.map((arg) => {
-    if (arg.length <= ARG_BYTES_MAX) return Buffer.from(arg);
-    const suffix = Buffer.from(`... (${arg.length - ARG_BYTES_MAX} more bytes)`);
-    return Buffer.concat([arg.subarray(0, ARG_BYTES_MAX), suffix]);
-  });
-  const omitted = argv.length - retained.length;
-  return omitted === 0 ? args : [...args, Buffer.from(`... (${omitted} more arguments)`)];
+  scratch.varint(Math.min(argv.length, ARGS_MAX));
+  for (const arg of retained) {
+    if (arg.length <= ARG_BYTES_MAX) scratch.bytes(arg);
+    else {
+      const suffix = `... (${arg.length - ARG_BYTES_MAX} more bytes)`;
+      scratch
+        .varint(ARG_BYTES_MAX + suffix.length)
+        .raw(sliceOf(arg, 0, ARG_BYTES_MAX))
+        .rawLatin1(suffix);
+    }
+  }
+  if (retained !== argv) scratch.latin1(`... (${argv.length - retained.length} more arguments)`);
+  return toLatin1(scratch.take());
 }

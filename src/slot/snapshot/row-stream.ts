@@ -12,9 +12,9 @@
  * `ROW_BYTES_MAX`.
  */
 
-import { Slab } from '../../storage/engine/slab.js';
 import { FormatError } from '../../util/bytes.js';
 import { plural } from '../../util/plural.js';
+import { Slab } from '../../util/slab.js';
 import { extendChecksum } from './chunk-checksums.js';
 
 export interface Row {

@@ -120,8 +120,8 @@ const BEYOND_ALL_KEYS = Buffer.alloc(17, 0xff);
 const CACHE_BYTES = 8 * 1024 * 1024;
 const INDEX_BYTES_MAX = 16 * 1024 * 1024;
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
-/** Reading a row costs reading its whole block. Smaller blocks would need larger indexes, and more writes in compactions. */
-const BLOCK_BYTES = 4 * 1024;
+/** Reading a row costs reading its whole block. Smaller blocks would need larger indexes in memory. */
+const BLOCK_BYTES = 2 * 1024;
 /** Point reads are random, and the buffer pool caches their results, so caching their blocks would be wasted. */
 export const UNCACHED = { fillCache: false, keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
 /** Disk space that a compaction or a reopen needs in addition to the flushed memtable. */

@@ -5,8 +5,8 @@
  *   row  u32 key length | i32 value length, or -1 for a deletion | key | value
  */
 import { sliceOf } from '../../util/bytes.js';
+import { Slab } from '../../util/slab.js';
 import type { EngineBatch, EngineWrite } from './engine.js';
-import { Slab } from './slab.js';
 
 export const SLAB_BYTES_MAX = 256 * 1024;
 /** The buffers of a list grow through these sizes, so that a small batch takes little memory. */

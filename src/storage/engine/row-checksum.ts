@@ -4,6 +4,7 @@
  */
 import { crc32c } from '@node-rs/crc32';
 import { sliceOf } from '../../util/bytes.js';
+import { Slab } from '../../util/slab.js';
 import { CorruptionError } from '../corruption.js';
 import {
   isDeletedAt,
@@ -15,7 +16,6 @@ import {
   valueBytesAt,
   writeRowHeader,
 } from './packed-batch.js';
-import { Slab } from './slab.js';
 
 const CHECKSUM_BYTES = 4;
 /** The tables of CRC32C for a byte that is followed by none to three more ("slicing by four"). */

@@ -6,6 +6,7 @@
  * and the sort gives up on input that would take too long.
  */
 
+import type { Slab } from '../../util/slab.js';
 import {
   ADDRESS_SCALE,
   keyBytesAt,
@@ -14,7 +15,6 @@ import {
   rowBytesAt,
   type Slabs,
 } from './packed-batch.js';
-import type { Slab } from './slab.js';
 
 /** Fewer rows are sorted by comparison. */
 const COUNTED_ROWS_MIN = 32;

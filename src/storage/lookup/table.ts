@@ -5,7 +5,7 @@
  * The index is loaded by the first search. The Bloom filters take three times as much memory, so they are loaded only if
  * searches often miss. In the last level, which holds nine tenths of the keys, that is rarely the case.
  */
-import { allocateShortLived, ByteWriter, Slicer } from '../../util/bytes.js';
+import { allocateShortLived, ByteWriter, Slicer, sliceOf } from '../../util/bytes.js';
 import { CorruptionError, catchCorruption } from '../corruption.js';
 import { blockMayContain } from '../engine/level-filter.js';
 import {
@@ -196,11 +196,11 @@ function parseIndex(block: Buffer, metaIndex: BlockHandle): Index {
   const handles: number[] = [];
   for (const cursor = new BlockCursor().open(block); cursor.next(); ) {
     bounds.push(keys.length, keys.length + cursor.keyBytes);
-    for (let at = 0; at < cursor.keyBytes; at++) keys.u8(cursor.key[at]!);
+    keys.raw(sliceOf(cursor.key, 0, cursor.keyBytes));
     handles.push(cursor.takeVarint(), cursor.takeVarint());
   }
   if (handles.length === 0) throw new CorruptionError('table file has no blocks');
   // The last separator is unnecessary, and so short that it would spoil the common prefix.
   const separators = new SortedKeys(keys.take(), bounds.slice(0, -2));
-  return { separators, handles: Uint32Array.from(handles), metaIndex };
+  return { separators, handles: new Uint32Array(handles), metaIndex };
 }

@@ -9,6 +9,7 @@ import { basename } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import { type Env, yieldToEventLoop } from '../../runtime/env.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import { Slab } from '../../util/slab.js';
 import {
   EMPTY_ENGINE_STATS,
   type Engine,
@@ -23,7 +24,6 @@ import {
 } from '../engine/engine.js';
 import { copyRows, PackedBatch, packInSteps, SLAB_BYTES_MAX } from '../engine/packed-batch.js';
 import { iteratePacked, unpackValues } from '../engine/packed-reads.js';
-import { Slab } from '../engine/slab.js';
 import { FileReader } from '../file-reader.js';
 import { parseValueFileName, valueFilePath } from '../values/block.js';
 import { InlineReader } from '../values/inline-reader.js';

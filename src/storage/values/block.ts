@@ -18,10 +18,10 @@
  */
 import { crc32, crc32c } from '@node-rs/crc32';
 import { ByteReader, sliceOf, writeVarint32 } from '../../util/bytes.js';
+import { Slab } from '../../util/slab.js';
 import { CorruptionError } from '../corruption.js';
 import type { Slabs } from '../engine/packed-batch.js';
 import { keyBytesAt, ROW_HEADER_BYTES, valueBytesAt } from '../engine/packed-batch.js';
-import { Slab } from '../engine/slab.js';
 import { compressedBytesMax, compressSnappy, decompressSnappy, storeAsSnappy } from '../snappy.js';
 
 const CHECKSUM_BYTES = 4;

@@ -3,9 +3,10 @@
  * remainder as a batch for the tree, with pointers in place of those values. The blocks must be durable before
  * the tree is written, so both are held in memory in between.
  */
+
+import type { Slab } from '../../util/slab.js';
 import type { EngineBatch, EngineWrite } from '../engine/engine.js';
 import { isDeletedAt, keyAt, PackedBatch, Slabs, valueAt, valueBytesAt } from '../engine/packed-batch.js';
-import type { Slab } from '../engine/slab.js';
 import { BlockEncoder } from './block.js';
 import type { RowLayout, ValueLogSettings } from './options.js';
 import { addPointerRow, escapeValue, isMarked, sampleRow } from './tree-rows.js';

@@ -16,9 +16,9 @@
  *   sample    u32 0 | u8 0xf2 | key | u32 file | u32 offset ->  varint bytes that the sample represents
  */
 import { ByteReader, ByteWriter, sliceOf, u32, writeVarint32 } from '../../util/bytes.js';
+import type { Slab } from '../../util/slab.js';
 import type { EngineRange, EngineWrite } from '../engine/engine.js';
 import { keyBytesAt, ROW_HEADER_BYTES, type Slabs, writeRowHeader } from '../engine/packed-batch.js';
-import type { Slab } from '../engine/slab.js';
 import type { BlockLocation, ValueExtent } from './block.js';
 
 const MARKER = 0xff;

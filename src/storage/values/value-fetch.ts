@@ -4,9 +4,9 @@
  * of which takes only one read.
  */
 import { Slicer } from '../../util/bytes.js';
+import type { Slab } from '../../util/slab.js';
 import { catchCorruption } from '../corruption.js';
 import { keyAt, ROW_HEADER_BYTES, Slabs } from '../engine/packed-batch.js';
-import type { Slab } from '../engine/slab.js';
 import { INLINE_BYTES_MAX } from '../file-reader.js';
 import { Block } from './block.js';
 import type { ValueLogDeps } from './options.js';

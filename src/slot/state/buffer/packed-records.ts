@@ -18,8 +18,8 @@ import {
   Slabs,
   valueAt,
 } from '../../../storage/engine/packed-batch.js';
-import type { Slab } from '../../../storage/engine/slab.js';
 import { invariant } from '../../../util/assert.js';
+import type { Slab } from '../../../util/slab.js';
 import { SortedSet } from '../../../util/sorted-set.js';
 import { nameOfRecordKey, rankOfRecordKey } from '../../model/key-encoding.js';
 import { hashName } from '../pool/name-hash.js';
@@ -32,6 +32,8 @@ const COPIES = 3;
 const SORT_STEP_ROWS = 16_384;
 const NO_CELLS = new Int32Array(0);
 const CELLS_MIN = 16;
+/** One unused hash table of each size. It has been promoted, so V8 would be slow to free it. */
+const spareCells = new Map<number, typeof NO_CELLS>();
 
 /** The encoded rows of a table, which it shares with its snapshots. */
 class Arena implements RowKind<number> {
@@ -126,6 +128,8 @@ export class PackedRecords implements RowTable<number> {
   /** Called when the layer has left the write buffer. The table must not be read afterward. */
   release(): void {
     if (!this.kind.isShared) this.kind.slabs.release();
+    spareCells.set(this.cells.length, this.cells);
+    this.cells = NO_CELLS;
   }
 
   /** Sorts some of the rows, and returns true if `seek` has none left to sort. */
@@ -181,7 +185,10 @@ export class PackedRecords implements RowTable<number> {
 
   private grow(): void {
     const old = this.cells;
-    const cells = new Int32Array(Math.max(2 * CELLS_MIN, 2 * old.length));
+    const length = Math.max(2 * CELLS_MIN, 2 * old.length);
+    const cells = spareCells.get(length)?.fill(0) ?? new Int32Array(length);
+    spareCells.delete(length);
+    spareCells.set(old.length, old);
     for (let from = 0; from < old.length; from += 2) {
       if (old[from + 1] === 0) continue;
       let cell = (old[from]! << 1) & (cells.length - 1);
