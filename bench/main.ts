@@ -6,6 +6,7 @@ import { runIdle } from './availability/idle.js';
 import { runStability } from './availability/stability.js';
 import { runBackground } from './capacity/background.js';
 import { runBackup } from './capacity/backup.js';
+import { runBudget } from './capacity/budget.js';
 import { runCapacity } from './capacity/capacity.js';
 import { runEviction } from './capacity/eviction.js';
 import { runHitRate } from './capacity/hit-rate.js';
@@ -69,6 +70,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   storage: [runStorage, 'data larger than memory, restarts, large collections and snapshots'],
   cold: [runColdCommands, 'CPU time of each command on large keys that are not in memory'],
   capacity: [runCapacity, 'one node with ten times more data than cache, compared with Kvrocks'],
+  budget: [runBudget, 'the CPU time that each obligation of a node adds to a minimal server'],
   scale: [runScale, 'throughput, memory and restart time of one node at 3 GB and at 30 GB'],
   reclaim: [runReclaim, 'disk space after deletes, expiry, a flush and overwrites'],
   eviction: [runEviction, 'size and hit rate of a table with a size limit, compared with Redis'],

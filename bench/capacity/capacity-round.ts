@@ -12,6 +12,7 @@ import { type Server, settle } from './servers.js';
 
 export const WORKLOADS = {
   read: { writeShare: 0, distribution: uniformKeys },
+  'uncached-read': { writeShare: 0, distribution: uniformKeys },
   write: { writeShare: 1, distribution: uniformKeys },
   mix: { writeShare: 0.5, distribution: uniformKeys },
   'zipf-read': { writeShare: 0, distribution: zipfianKeys },
@@ -32,6 +33,8 @@ export interface RoundPlan {
   readonly events: readonly (typeof EVENTS)[number][];
   /** Applies to the workloads. */
   readonly pageCacheBytes: number | undefined;
+  /** The limit of the page cache for `uncached-read`. */
+  readonly poolBytes: number;
   readonly seconds: number;
   readonly warmSeconds: number;
   readonly settleSeconds: number;
@@ -71,8 +74,9 @@ export async function runRound(
       if (hasWritten) await settle(server, plan.settleSeconds);
       const { writeShare, distribution } = WORKLOADS[name];
       const random = { connections: RANDOM_CONNECTIONS, writeShare, chooseKey: distribution(plan.keys) };
-      if (plan.pageCacheBytes === undefined) await fillPageCache(server);
-      const result = await withPageCacheLimit(server, plan.pageCacheBytes, () =>
+      const pageCacheBytes = plan.pageCacheBytes ?? (name === 'uncached-read' ? plan.poolBytes : undefined);
+      if (pageCacheBytes === undefined) await fillPageCache(server);
+      const result = await withPageCacheLimit(server, pageCacheBytes, () =>
         clients.runRandom(random, async (take) => {
           await sleep(plan.warmSeconds * 1000);
           take();
@@ -132,5 +136,5 @@ function formatPhase(name: Phase, result: PhaseResult): string {
   const { perSecond, serverCpuUs, generatorCpuUs, p99Ms, peakAnonymousBytes } = result;
   const cpu = `CPU ${serverCpuUs.toFixed(1)} us (generator ${generatorCpuUs.toFixed(1)} us)`;
   const memory = `anonymous RSS ${(peakAnonymousBytes / 1e6).toFixed(0)} MB`;
-  return `  ${name.padEnd(11)}${perSecond.toFixed(0).padStart(7)}/s, ${cpu}, p99 ${p99Ms.toFixed(1)} ms, ${memory}`;
+  return `  ${name.padEnd(13)}${perSecond.toFixed(0).padStart(7)}/s, ${cpu}, p99 ${p99Ms.toFixed(1)} ms, ${memory}`;
 }

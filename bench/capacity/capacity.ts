@@ -37,7 +37,7 @@ const TITLES: Readonly<Record<SystemName, string>> = {
 const HASH_FIELDS = 10;
 const DATA_TO_POOL_RATIO = 10;
 /** The minimum throughput relative to Kvrocks. */
-const STRING_RATIOS_MIN = { load: 1, read: 0.65, write: 3, mix: 1.8 };
+const STRING_RATIOS_MIN = { load: 1, read: 0.65, 'uncached-read': 0.65, write: 3, mix: 1.8 };
 const RATIOS_MIN: Readonly<Record<ShapeName, { readonly [name in Phase]?: number }>> = {
   '1kb': STRING_RATIOS_MIN,
   '100b': STRING_RATIOS_MIN,
@@ -50,7 +50,7 @@ const OPTIONS = {
   systems: { type: 'string', default: 'talus,kvrocks' },
   'other-build': { type: 'string' },
   shapes: { type: 'string', default: SHAPES.join() },
-  workloads: { type: 'string', default: Object.keys(WORKLOADS).join() },
+  workloads: { type: 'string', default: 'read,write,mix,zipf-read,zipf-write,zipf-mix' },
   rounds: { type: 'string', default: '3' },
   'pool-bytes': { type: 'string', default: '256MiB' },
   'page-cache-bytes': { type: 'string' },
@@ -105,7 +105,13 @@ export async function runCapacity(args: readonly string[]): Promise<Verdict> {
     const keys =
       values.keys === undefined ? dataset.countKeys(DATA_TO_POOL_RATIO * poolBytes) : options.count('keys');
     const results = new Map([...starters.keys()].map((system) => [system, []]));
-    const comparison: Comparison = { shape, dataset, plan: { keys, ...phases }, poolBytes, results };
+    const comparison: Comparison = {
+      shape,
+      dataset,
+      plan: { keys, poolBytes, ...phases },
+      poolBytes,
+      results,
+    };
     await runRounds(report, comparison, starters, rounds);
     if (results.size > 0) await writeResults(report, comparison, rounds);
     checkThresholds(report, comparison);

@@ -22,6 +22,8 @@ const MEMORY_RATIO_MAX = 1.1;
 const RESTART_SECONDS_MAX = 10;
 /** A large table has several slots, and a restart is complete only when all of them serve reads. */
 const RESTART_KEYS = 32;
+/** A larger page cache helps the small size more, so reads are measured with two limits. */
+const LARGER_CACHE_FACTOR = 4;
 const VERIFIED_KEYS = 1000;
 
 const OPTIONS = {
@@ -54,6 +56,7 @@ interface Context {
 interface Measurement {
   readonly load: Throughput;
   readonly read: Throughput;
+  readonly betterCachedRead: Throughput;
   readonly memory: MemoryUsage;
   readonly disk: DiskUsage;
   readonly slots: number;
@@ -91,7 +94,16 @@ export async function runScale(args: readonly string[]): Promise<Verdict> {
         `One node, \`pool-bytes\` ${formatMib(poolBytes)}. The load rate is that of the last ${plan.stretchKeys} keys.`,
       ],
       columns: [
-        ...['Data MB', 'Loaded keys/s', 'GETs/s', 'GET p99 ms', 'Anonymous RSS MB', 'RSS MB', 'Disk MB'],
+        ...[
+          'Data MB',
+          'Loaded keys/s',
+          'GETs/s',
+          'GET p99 ms',
+          `GETs/s with ${LARGER_CACHE_FACTOR} times the page cache`,
+          'Anonymous RSS MB',
+          'RSS MB',
+          'Disk MB',
+        ],
         ...['Files', 'Slots', 'Restart after SIGTERM, s', 'After SIGKILL, s'],
       ],
     });
@@ -117,14 +129,18 @@ async function growAndMeasure(context: Context, from: number, to: number): Promi
   const load = await limited(() => clients.load({ from: to - context.stretchKeys, to }));
   await settle(server, context.settleSeconds);
   const reads = { connections: RANDOM_CONNECTIONS, writeShare: 0, chooseKey: uniformKeys(to) };
-  const read = await limited(() =>
-    clients.runRandom(reads, async (take) => {
-      await sleep(context.warmSeconds * 1000);
-      take();
-      await sleep(context.seconds * 1000);
-      return take();
-    }),
-  );
+  const measureReads = (factor: number): Promise<Throughput> =>
+    withPageCacheLimit(server, context.pageCacheBytes && factor * context.pageCacheBytes, () =>
+      clients.runRandom(reads, async (take) => {
+        await sleep(context.warmSeconds * 1000);
+        take();
+        await sleep(context.seconds * 1000);
+        return take();
+      }),
+    );
+  const read = await measureReads(1);
+  const betterCachedRead =
+    context.pageCacheBytes === undefined ? read : await measureReads(LARGER_CACHE_FACTOR);
   const memory = monitor.take();
   monitor.stop();
   const disk = await readDiskUsage(server.directory);
@@ -134,7 +150,7 @@ async function growAndMeasure(context: Context, from: number, to: number): Promi
     SIGKILL: await measureRestart(context, to, 'SIGKILL'),
   };
   await clients.verify(sampleKeys(to, VERIFIED_KEYS), () => 0);
-  return { load, read, memory, disk, slots, restartSeconds };
+  return { load, read, betterCachedRead, memory, disk, slots, restartSeconds };
 }
 
 /** Returns the seconds from the start of the new process until reads succeed. */
@@ -155,9 +171,22 @@ async function measureRestart(context: Context, keys: number, signal: NodeJS.Sig
   return (performance.now() - startMs) / 1000;
 }
 
-function formatCells({ load, read, memory, disk, slots, restartSeconds }: Measurement): (string | number)[] {
+function formatCells({
+  load,
+  read,
+  betterCachedRead,
+  memory,
+  disk,
+  slots,
+  restartSeconds,
+}: Measurement): (string | number)[] {
   return [
-    ...[load.perSecond.toFixed(0), read.perSecond.toFixed(0), read.p99Ms.toFixed(1)],
+    ...[
+      load.perSecond.toFixed(0),
+      read.perSecond.toFixed(0),
+      read.p99Ms.toFixed(1),
+      betterCachedRead.perSecond.toFixed(0),
+    ],
     ...[memory.anonymousBytes, memory.totalBytes, disk.bytes].map(formatMb),
     ...[disk.files, slots, restartSeconds.SIGTERM.toFixed(1), restartSeconds.SIGKILL.toFixed(1)],
   ];

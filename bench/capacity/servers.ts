@@ -1,6 +1,7 @@
 /** The servers of the capacity benchmarks. Each starts with an empty temporary directory. */
 
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { ChildProcesses } from '../../src/cli/start/child-processes.js';
 import { TALUS } from '../../testkit/admin.js';
 import { run } from '../../testkit/child.js';
@@ -147,17 +148,35 @@ export class TalusServer implements Server {
 }
 
 /** Starts Kvrocks with synced writes and a block cache of `cacheBytes`. */
-export async function startKvrocks(cacheBytes: number): Promise<Server> {
+export function startKvrocks(cacheBytes: number): Promise<Server> {
+  return startProgram('kvrocks', /ready to accept/i, ({ host, port }, directory) => [
+    ...['--port', `${port}`, '--bind', host, '--dir', directory, '--log-dir', 'stdout'],
+    ...['--workers', '2', '--rocksdb.write_options.sync', 'yes'],
+    ...['--rocksdb.block_cache_size', `${Math.ceil(cacheBytes / 2 ** 20)}`],
+  ]);
+}
+
+export function startBudgetServer(stage: string, valueBytes: number): Promise<Server> {
+  const script = fileURLToPath(new URL('budget-server.js', import.meta.url));
+  return startProgram('node', /ready/, ({ port }, directory) => [
+    script,
+    stage,
+    directory,
+    `${port}`,
+    `${valueBytes}`,
+  ]);
+}
+
+async function startProgram(
+  program: string,
+  ready: RegExp,
+  argsFor: (address: Address, directory: string) => readonly string[],
+): Promise<Server> {
   const address = { host: '127.0.0.1', port: await freePorts([0]) };
   const directory = temporaryDirectory();
   const removeData = (): void => removeDirectory(directory);
   process.once('exit', removeData);
-  const args = [
-    ...['--port', `${address.port}`, '--bind', address.host, '--dir', directory, '--log-dir', 'stdout'],
-    ...['--workers', '2', '--rocksdb.write_options.sync', 'yes'],
-    ...['--rocksdb.block_cache_size', `${Math.ceil(cacheBytes / 2 ** 20)}`],
-  ];
-  const start = () => startServer('kvrocks', args, /ready to accept/i);
+  const start = () => startServer(program, argsFor(address, directory), ready);
   let child = await start();
   return {
     address,

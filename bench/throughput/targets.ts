@@ -134,6 +134,13 @@ const TARGETS: readonly Target[] = [
     cpuPercentMax: 67,
   },
   { number: 11, systems: ['talus', 'kvrocks'], loads: [[{}], [MANY]] },
+  {
+    number: 12,
+    systems: ['talus', '0.2.0'],
+    loads: [1, 16].flatMap((pipeline) =>
+      ['set', 'get'].map((mix) => [{ mix, pipeline }, ['talus', '0.2.0', 0.95]] as const),
+    ),
+  },
 ];
 /** This target also checks latency at half of the peak throughput. */
 const LATENCY_TARGET = 7;
