@@ -53,6 +53,19 @@ const LEVEL_7 = {
   ],
 };
 const LEVEL_8 = {
+  file: 'b1ac66b8 00000028 00 1d 70 046b657931 08 6162636465666768 046b657932 09 696a6b6c6d6e6f7071 2a707da7 00000015 00 24 18 046b657933 1e 72 720100',
+  rows: [
+    ['00000000 f0 00000001', '3d 00'],
+    ['00000000 f1 00000000', '02'],
+    ['00000000 f2 6b657933 00000001 00000028', '3d'],
+    ['00000000 ff 00000000', '00000005'],
+    ['6b657931', 'ff02 01 00 28 00 08 616263'],
+    ['6b657932', 'ff02 01 00 28 0e 09 696a6b'],
+    ['6b657933', 'ff02 01 28 15 00 1e 727272'],
+    ...IN_TREE,
+  ],
+};
+const LEVEL_8_CRC32C = {
   file: '63ae3077 00000027 00 1d 34 046b657931 08 6162636465666768 010e 28 32 09 696a6b6c6d6e6f7071 f99e93a8 00000015 00 24 18 046b657933 1e 72 720100',
   rows: [
     ['00000000 f0 00000001', '3c 00'],
@@ -76,8 +89,8 @@ async function diskWith({ file, rows }: typeof LEVEL_7, settings = SETTINGS): Pr
   return disk;
 }
 
-for (const [level, recorded] of [LEVEL_7, LEVEL_8].entries())
-  test(`the recorded bytes of level ${7 + level} can be read, appended to and garbage collected`, async () => {
+for (const [level, recorded] of Object.entries({ 7: LEVEL_7, 8: LEVEL_8, '8 with CRC32C': LEVEL_8_CRC32C }))
+  test(`the recorded bytes of level ${level} can be read, appended to and garbage collected`, async () => {
     const disk = await diskWith(recorded);
     const engine = await disk.open();
     assert.deepEqual(await readModel(engine), withBatch(new Map(), BATCH));
