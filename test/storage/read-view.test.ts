@@ -13,6 +13,7 @@ import type { EngineIterator, EngineWrite } from '../../src/storage/engine/engin
 import { MemoryEngine, type Schedule } from '../../src/storage/engine/memory-engine.js';
 import { type UndoSpace, ViewExpired } from '../../src/storage/engine/read-view.js';
 import { readAllRows, readNextRows } from '../../src/storage/engine/rows.js';
+import { VALUE_LOG_SETTINGS } from '../../src/storage/values/options.js';
 import { u32 } from '../../src/util/bytes.js';
 import { TINY_SETTINGS, ValueLogDisk } from './values/harness.js';
 
@@ -160,6 +161,34 @@ test('the old values of a large deletion are written ahead in bounded batches', 
     await readNextRows(view, 3000, (_key, value) => value[0]),
     rows.map((row) => row % 256),
   );
+});
+
+test('huge old values are read and saved a few at a time, also if they have been saved before', async (t) => {
+  const values = await new ValueLogDisk(VALUE_LOG_SETTINGS, ROW_LAYOUT).open();
+  const engine = new RangeMappedEngine(values);
+  const rows = Array.from({ length: 30 }, (_, row) => row);
+  await engine.write(
+    rows.map((row) => put(1, row, Buffer.alloc(1_000_000, row))),
+    SYNCED,
+  );
+  const view = engine.openView(stateRange(1), undoSpace());
+  const [read, write] = [t.mock.method(values, 'getMany'), t.mock.method(values, 'write')];
+  await engine.write(
+    rows.slice(10).map((row) => put(1, row, 'new')),
+    SYNCED,
+  );
+  await engine.write(
+    rows.map((row) => remove(1, row)),
+    SYNCED,
+  );
+  const countHuge = (all: readonly (Buffer | undefined)[]) =>
+    all.filter((value) => value && value.length > 100).length;
+  for (const { result } of read.mock.calls) assert.ok(countHuge(await result!) <= 3);
+  for (const call of write.mock.calls)
+    assert.ok(
+      countHuge([...call.arguments[0]].map((row) => (row.kind === 'put' ? row.value : undefined))) <= 7,
+    );
+  assert.deepEqual(await readNextRows(view, ROWS, (_key, value) => value[0]), rows);
 });
 
 test('a view that may not grow expires and releases its space, and the write succeeds', async () => {

@@ -59,6 +59,8 @@ export interface Engine {
 export interface ReadOptions {
   /** Allows the engine to return only the head of a large value, if `RowLayout.isHeadEnoughToOverwrite` says so. */
   readonly headOnly?: boolean;
+  /** Allows `getMany` to omit the remaining keys once the values have reached this size. */
+  readonly bytesMax?: number;
   /** Allows `getNow` to open a file, and to read a value of any size. */
   readonly mayBeSlow?: boolean;
 }

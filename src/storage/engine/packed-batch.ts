@@ -34,6 +34,13 @@ export class Slabs {
   /** The number of bytes in use in the last buffer. */
   used = 0;
 
+  /** The bytes in use in the other buffers. */
+  private earlierBytes = 0;
+
+  get bytes(): number {
+    return this.earlierBytes + this.used;
+  }
+
   /** Returns the last buffer, after adding one if it has less than `bytes` of free space. */
   reserve(bytes: number): Slab {
     const { all } = this;
@@ -44,6 +51,7 @@ export class Slabs {
     const size = SLAB_SIZES.find((candidate) => candidate >= wanted) ?? bytes;
     const slab = freeSlabs.get(size)?.pop() ?? new Slab(Buffer.allocUnsafeSlow(size));
     all.push(slab);
+    this.earlierBytes += this.used;
     this.used = 0;
     return slab;
   }
@@ -55,6 +63,8 @@ export class Slabs {
       if (free !== undefined && free.length < FREE_SLABS_MAX) free.push(slab);
     }
     this.lengths.length = 0;
+    this.earlierBytes = 0;
+    this.used = 0;
   }
 
   /** Appends a row, and returns its offset in the last buffer. An undefined value is a deletion. */

@@ -17,6 +17,10 @@ export interface PackingEngine extends Engine {
   readPacked(range: EngineRange, count: number): Promise<PackedStep<Slabs>>;
 }
 
+export function isReadFull(rows: Slabs, options: ReadOptions | undefined): boolean {
+  return options?.bytesMax !== undefined && rows.bytes > options.bytesMax;
+}
+
 export function unpackValues(rows: readonly Uint8Array[]): (Buffer | undefined)[] {
   const values: (Buffer | undefined)[] = [];
   for (const row = new PackedBatch(rows).cursor(); row.advance(); )

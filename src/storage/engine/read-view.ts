@@ -24,7 +24,7 @@ import type {
   WriteOptions,
 } from './engine.js';
 import { EngineReopened } from './reopening-engine.js';
-import { keyAfter, overlay } from './rows.js';
+import { getInParts, keyAfter, overlay } from './rows.js';
 
 /** The key range in which a view stores its undo rows. */
 export interface UndoSpace {
@@ -67,8 +67,9 @@ interface Step {
   readonly end: Buffer;
 }
 
-/** Old values are looked up for this many rows of a batch at a time. */
+/** Old values are looked up for this many rows of a batch at a time, or until they reach this size. */
 const LOOKUP_ROWS = 256;
+const LOOKUP_BYTES = 2 * 1024 * 1024;
 /** Undo rows beyond this size are written ahead of their batch. Small deletions can have large old values. */
 const UNDO_BYTES_MAX = 4 * 1024 * 1024;
 /** The debt is 1 once the undo rows exceed this size by this share of the bytes that the view has returned. */
@@ -103,16 +104,16 @@ export class ReadViews {
     let undoRows: EngineWrite[] = [];
     let undoBytes = 0;
     for (const keys of keysInGroups(batch)) {
-      for (const view of views) {
-        for (const [key, value] of await view.buildUndoRows(keys)) {
-          undoRows.push({ kind: 'put', key, value });
-          undoBytes += key.length + value.length;
+      for (const view of views)
+        for await (const rows of view.buildUndoRows(keys)) {
+          for (const [key, value] of rows) {
+            undoRows.push({ kind: 'put', key, value });
+            undoBytes += key.length + value.length;
+          }
+          if (undoBytes < UNDO_BYTES_MAX) continue;
+          await this.engine.write(undoRows, { ...options, sync: true });
+          [undoRows, undoBytes] = [[], 0];
         }
-      }
-      if (undoBytes >= UNDO_BYTES_MAX) {
-        await this.engine.write(undoRows, { ...options, sync: true });
-        [undoRows, undoBytes] = [[], 0];
-      }
       if (keys.length === LOOKUP_ROWS) await views[0]!.undo.yieldToEventLoop();
     }
     const withUndoRows: EngineBatch = {
@@ -174,32 +175,39 @@ export class ReadView {
   }
 
   /**
-   * Returns the undo rows that must be written before these keys change. A failure here ends the view and
+   * Yields the undo rows that must be written before these keys change. A failure here ends the view and
    * never fails the write.
    */
-  async buildUndoRows(changed: readonly Buffer[]): Promise<readonly Row[]> {
+  async *buildUndoRows(changed: readonly Buffer[]): AsyncGenerator<readonly Row[]> {
     const keys = changed.filter((key) => this.isUnread(key));
-    if (keys.length === 0 || this.failure !== undefined) return [];
+    if (keys.length === 0 || this.failure !== undefined) return;
     const undoKeys = keys.map((key) => this.undoKey(key));
-    const values = await this.engine
-      .getMany(keys.concat(undoKeys), { headOnly: !this.needsValues })
-      .catch((error: unknown) => this.end(error));
-    if (values === undefined || this.failure !== undefined) return [];
-    const rows: Row[] = this.undoBytes === 0 ? [[this.undoKey(FENCE), ABSENT]] : [];
-    for (const [i, undoKey] of undoKeys.entries()) {
-      if (values[keys.length + i] !== undefined) continue;
-      const old = values[i];
-      const value = old === undefined ? ABSENT : Buffer.concat([PRESENT, old]);
-      rows.push([undoKey, value]);
-      this.undoBytes += undoKey.length + value.length;
+    const options = { headOnly: !this.needsValues, bytesMax: LOOKUP_BYTES };
+    const isSaved: boolean[] = [];
+    let at = 0;
+    try {
+      for await (const values of getInParts(this.engine, undoKeys.concat(keys), options)) {
+        if (this.failure !== undefined) return;
+        const rows: Row[] = this.undoBytes === 0 ? [this.undoRow(this.undoKey(FENCE), undefined)] : [];
+        for (const value of values) {
+          if (isSaved.length < keys.length) isSaved.push(value !== undefined);
+          else if (!isSaved[at++]) rows.push(this.undoRow(undoKeys[at - 1]!, value));
+        }
+        if (!this.undo.mayHold(this.undoBytes))
+          throw new ViewExpired(
+            'the read view expired: there is not enough disk space to keep the old values of changed rows',
+          );
+        yield rows;
+      }
+    } catch (error) {
+      this.end(error);
     }
-    if (this.undo.mayHold(this.undoBytes)) return rows;
-    this.end(
-      new ViewExpired(
-        'the read view expired: there is not enough disk space to keep the old values of changed rows',
-      ),
-    );
-    return [];
+  }
+
+  private undoRow(undoKey: Buffer, old: Buffer | undefined): Row {
+    const value = old === undefined ? ABSENT : Buffer.concat([PRESENT, old]);
+    this.undoBytes += undoKey.length + value.length;
+    return [undoKey, value];
   }
 
   /**

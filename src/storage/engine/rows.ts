@@ -34,6 +34,21 @@ export function tryGetNow(engine: Pick<Engine, 'getNow'>, key: Buffer, options?:
   }
 }
 
+/** Yields the values of the keys in order, about `bytesMax` at a time. Each part may see later writes. */
+export async function* getInParts(
+  engine: Pick<Engine, 'getMany'>,
+  keys: readonly Buffer[],
+  options: ReadOptions & { readonly bytesMax: number },
+): AsyncGenerator<readonly (Buffer | undefined)[]> {
+  for (let at = 0, count = keys.length; at < keys.length; ) {
+    const values = await engine.getMany(keys.slice(at, at + count), options);
+    at += values.length;
+    // The keys that the engine omits are looked up in vain.
+    count = 2 * values.length;
+    yield values;
+  }
+}
+
 /** Returns the smallest key that is greater than `key`. */
 export function keyAfter(key: Buffer): Buffer {
   return Buffer.concat([key, ZERO]);

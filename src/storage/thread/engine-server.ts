@@ -5,6 +5,7 @@ import { EMPTY_ENGINE_STATS, type EngineStats, NOT_READY, type ReadOptions } fro
 import type { DatabaseOwner } from '../engine/level-engine.js';
 import { PackedBatch, Slabs } from '../engine/packed-batch.js';
 import type { PackedStep, PackingEngine } from '../engine/packed-reads.js';
+import { isReadFull } from '../engine/packed-reads.js';
 import { sortRows } from '../engine/row-sort.js';
 import { tryGetNow } from '../engine/rows.js';
 import type { InlinePolicy } from '../file-reader.js';
@@ -82,7 +83,10 @@ export class EngineServer implements ThreadCalls {
     const slabs = new Slabs();
     const rowKeys = keys.map(fromLatin1);
     // Separate reads see a single point in time only while nothing is being written.
-    if (this.writesInFlight > 0 || !rowKeys.every((key) => this.tryReadInline(key, options, slabs))) {
+    if (
+      this.writesInFlight > 0 ||
+      !rowKeys.every((key) => isReadFull(slabs, options) || this.tryReadInline(key, options, slabs))
+    ) {
       slabs.release();
       return lend(await this.engine.getPacked(rowKeys, options));
     }

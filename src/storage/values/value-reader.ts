@@ -7,7 +7,7 @@
 import { CorruptionError } from '../corruption.js';
 import type { Engine, EngineIterator, EngineRange, EngineRow, ReadOptions } from '../engine/engine.js';
 import type { Slabs } from '../engine/packed-batch.js';
-import { iteratePacked, type PackedStep, unpackValues } from '../engine/packed-reads.js';
+import { isReadFull, iteratePacked, type PackedStep, unpackValues } from '../engine/packed-reads.js';
 import { valueFilePath } from './block.js';
 import { headIfEnough } from './inline-reader.js';
 import type { ValueLogDeps } from './options.js';
@@ -45,7 +45,8 @@ export class ValueReader {
       const { removals } = this.files;
       const stored = await this.tree.getMany(keys);
       const fetch = new ValueFetch(this.deps, this.files);
-      for (let at = 0; at < keys.length; at++) this.addValue(fetch, keys[at]!, stored[at], options);
+      for (let at = 0; at < keys.length && !isReadFull(fetch.rows, options); at++)
+        this.addValue(fetch, keys[at]!, stored[at], options);
       if (!this.isCurrent(fetch, removals)) continue;
       await fetch.fill();
       return fetch.rows;

@@ -117,6 +117,7 @@ export class PackedRecords implements RowTable<number> {
   /** Returns the address of the key's row. */
   find(name: string): number | undefined {
     invariant(this.original === undefined, 'a copy of the packed records was searched by name');
+    invariant(this.size === 0 || this.cells !== NO_CELLS, 'packed records were searched after their release');
     return this.size === 0 ? undefined : this.addressIn(this.cellOf(name, hashName(name)));
   }
 
