@@ -23,7 +23,7 @@ const HASH_BITS = 12;
 /** The input is compressed in fragments of this size, so every distance fits into two bytes. */
 const FRAGMENT_BYTES = 64 * 1024;
 /** The compressor's step grows by one byte after this many attempts without a match. */
-const SKIP_BITS = 3;
+const SKIP_BITS = 4;
 /** No element decompresses to more than this multiple of its own size. */
 const EXPANSION_MAX = 22;
 
