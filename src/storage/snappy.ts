@@ -6,7 +6,7 @@
  * A compressed block is a varint with the decompressed length, followed by elements. Each element starts with
  * a tag byte, whose two low bits select a literal (0) or a copy of earlier output (1, 2 or 3).
  */
-import { Slicer, writeVarint32 } from '../util/bytes.js';
+import { Slicer, sliceOf, writeVarint32 } from '../util/bytes.js';
 import { Slab } from '../util/slab.js';
 import { CorruptionError } from './corruption.js';
 
@@ -63,6 +63,18 @@ export function storeAsSnappy(input: Buffer, out: Buffer, start: number): number
   const to = out.writeUInt32LE(input.length - 1, tagAt + 1);
   out.set(input, to);
   return to + input.length;
+}
+
+/** Returns the data without copying it, if `storeAsSnappy` has written the rest of the input. */
+export function borrowStored(input: Buffer, start: number): Buffer | undefined {
+  let tagAt = start + 1;
+  while (input[tagAt - 1]! >= 128) tagAt++;
+  const from = tagAt + 5;
+  const isStored =
+    from < input.length &&
+    input[tagAt] === LONGEST_LITERAL_TAG &&
+    input.readUInt32LE(tagAt + 1) === input.length - from - 1;
+  return isStored ? sliceOf(input, from) : undefined;
 }
 
 /** Returns the end of the output, which starts at `length`. */

@@ -67,6 +67,12 @@ export class RowChunker {
   }
 
   private append(bytes: Buffer): void {
+    if (this.used + bytes.length >= this.chunk.length) return this.appendAcrossChunks(bytes);
+    this.chunk.set(bytes, this.used);
+    this.used += bytes.length;
+  }
+
+  private appendAcrossChunks(bytes: Buffer): void {
     for (let at = 0; at < bytes.length; ) {
       if (this.used === 0) this.chunk = Buffer.allocUnsafe(this.chunkBytes);
       const count = Math.min(bytes.length - at, this.chunkBytes - this.used);

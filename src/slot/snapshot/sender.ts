@@ -74,7 +74,9 @@ export interface SnapshotSenderDeps {
 }
 
 /** Number of rows to read from the engine at a time. The engine returns fewer if the rows are large. */
-const ROWS_PER_READ = { paced: 128, unpaced: 2048 };
+const ROWS_PER_READ = { paced: 128, unpaced: 1024, ampleMemory: 3072 };
+/** A larger read finds more neighbors in the value log, but several copies of it are in memory at once. */
+const AMPLE_MEMORY_BYTES = 1024 * 1024 * 1024;
 /** Each chunk is one step of the job, so a paced job sends partial chunks. */
 const PACED_CHUNK_FILL = 0.25;
 /** Delay before retrying a send on a full stream. */
@@ -164,7 +166,15 @@ export class SnapshotSender {
 
   private async sendRows(view: SnapshotView): Promise<RowChunker> {
     const chunker = new RowChunker(this.deps.settings.chunkBytes);
-    for await (const chunk of snapshotChunks(view, chunker, this.deps.job, () => this.throwIfAborted())) {
+    const rows =
+      ROWS_PER_READ[this.deps.env.memory.root.limitBytes >= AMPLE_MEMORY_BYTES ? 'ampleMemory' : 'unpaced'];
+    for await (const chunk of snapshotChunks(
+      view,
+      chunker,
+      this.deps.job,
+      () => this.throwIfAborted(),
+      rows,
+    )) {
       await this.sendChunk(chunk);
       this.deps.job.progress(Math.min(chunker.rows, view.meta.keys), view.meta.keys);
     }
@@ -260,10 +270,11 @@ export async function* snapshotChunks(
   chunker: RowChunker,
   job?: Job,
   check: () => void = () => {},
+  unpacedRows = ROWS_PER_READ.unpaced,
 ): AsyncGenerator<Buffer, void> {
   const nextPage = async (): ReturnType<EngineIterator['next']> => {
     check();
-    return view.rows.next(ROWS_PER_READ[job?.isPaced ? 'paced' : 'unpaced']);
+    return view.rows.next(job?.isPaced ? ROWS_PER_READ.paced : unpacedRows);
   };
   for (let page = await nextPage(); page.length > 0; ) {
     // The storage thread reads the next page while this one is being sent.

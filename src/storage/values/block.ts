@@ -22,7 +22,13 @@ import { Slab } from '../../util/slab.js';
 import { CorruptionError } from '../corruption.js';
 import type { Slabs } from '../engine/packed-batch.js';
 import { keyBytesAt, ROW_HEADER_BYTES, valueBytesAt } from '../engine/packed-batch.js';
-import { compressedBytesMax, compressSnappy, decompressSnappy, storeAsSnappy } from '../snappy.js';
+import {
+  borrowStored,
+  compressedBytesMax,
+  compressSnappy,
+  decompressSnappy,
+  storeAsSnappy,
+} from '../snappy.js';
 
 const CHECKSUM_BYTES = 4;
 export const BLOCK_HEADER_BYTES = CHECKSUM_BYTES + 4;
@@ -150,7 +156,9 @@ export class Block {
   /** Decompresses at least a prefix of the rows, for the calls to `borrowValue` that follow before another block is read. */
   unpack(prefixBytes = Number.POSITIVE_INFINITY): void {
     if (!this.isLegacy)
-      this.unpacked = decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, prefixBytes, scratchFor);
+      this.unpacked =
+        borrowStored(this.bytes, BLOCK_HEADER_BYTES + 1) ??
+        decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, prefixBytes, scratchFor);
     this.prefixBytes = prefixBytes;
   }
 

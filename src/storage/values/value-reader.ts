@@ -16,7 +16,7 @@ import { ValueFetch } from './value-fetch.js';
 import type { ValueFiles } from './value-files.js';
 
 /** A step ends after this many bytes for each requested row. The larger it is, the more of its values are neighbors on disk. */
-const STEP_BYTES = { perRow: 1024, min: 1024 * 1024, max: 2 * 1024 * 1024 };
+const STEP_BYTES = { perRow: 1024, min: 1024 * 1024, max: 3 * 1024 * 1024 };
 /** Rows beyond the end of a step are read in vain, so the first read from the tree is small. */
 const TREE_ROWS = { first: 256, max: 1024 };
 const NO_BYTES = Buffer.alloc(0);
