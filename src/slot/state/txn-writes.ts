@@ -49,7 +49,11 @@ export class TxnWrites<Value = KeyRecord> {
 
   set(name: string, record: Value | undefined): void {
     const place = this.placeOf(name);
-    this.undoLog?.push({ name, wasSet: place >= 0, record: this.get(name) });
+    this.undoLog?.push({
+      name,
+      wasSet: place >= 0,
+      record: place < 0 ? undefined : this.entries[place]!.record,
+    });
     if (place >= 0) this.entries[place]!.record = record;
     else this.add(name, record);
   }

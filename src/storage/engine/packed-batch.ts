@@ -160,7 +160,7 @@ function writeAt(slab: Slab, at: number): EngineWrite {
 }
 
 export class PackedBatch implements EngineBatch {
-  /** `order` has the addresses of the rows, if they are better visited in another order with the same effect. */
+  /** `order` lists the addresses of the rows in iteration order. Rows with equal keys must keep their relative order. */
   constructor(
     readonly slabs: readonly Uint8Array[],
     private readonly order?: Float64Array,

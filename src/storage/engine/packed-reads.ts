@@ -12,7 +12,7 @@ export interface PackedStep<Rows = readonly Uint8Array[]> {
 
 /** The caller owns the resulting slabs. */
 export interface PackingEngine extends Engine {
-  /** Returns one row for each key. A missing value is a deletion. */
+  /** Like `getMany`, with one row for each value. A missing value is a deletion. */
   getPacked(keys: readonly Buffer[], options?: ReadOptions): Promise<Slabs>;
   readPacked(range: EngineRange, count: number): Promise<PackedStep<Slabs>>;
 }

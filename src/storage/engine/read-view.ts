@@ -190,6 +190,7 @@ export class ReadView {
         if (this.failure !== undefined) return;
         const rows: Row[] = this.undoBytes === 0 ? [this.undoRow(this.undoKey(FENCE), undefined)] : [];
         for (const value of values) {
+          // The existing undo rows arrive first, followed by the old values.
           if (isSaved.length < keys.length) isSaved.push(value !== undefined);
           else if (!isSaved[at++]) rows.push(this.undoRow(undoKeys[at - 1]!, value));
         }

@@ -143,6 +143,7 @@ class ThreadedEngine implements Engine {
 
   private async shareRows(rows: Uint8Array): Promise<void> {
     if (this.sharedBytes + rows.length > SHARED_ROWS_BYTES) {
+      // Calls run in order, so any reply shows that the thread has copied the earlier rows.
       await this.channel.call('stats');
       this.sharedBytes = 0;
     }

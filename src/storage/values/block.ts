@@ -140,8 +140,9 @@ export class Block {
     private readonly bytes: Buffer,
     readonly location: BlockLocation,
   ) {
-    if (bytes.length <= BLOCK_HEADER_BYTES || !(this.matches(crc32) || this.matches(crc32c)))
-      throw corruptBlock(location, 'checksum mismatch');
+    const isValid =
+      bytes.length > BLOCK_HEADER_BYTES && ((!this.isLegacy && this.matches(crc32)) || this.matches(crc32c));
+    if (!isValid) throw corruptBlock(location, 'checksum mismatch');
   }
 
   rows(): BlockRow[] {

@@ -34,7 +34,7 @@ interface PendingRow {
 export class SeparatedBatch {
   private readonly tree = new Slabs();
   private readonly blocks = new Slabs();
-  /** The rows that the batch does not contain as they are, while they are pending. */
+  /** Holds escaped values and bookkeeping rows, which are not in the caller's slabs. */
   private readonly added = new Slabs();
   private readonly encoder = new BlockEncoder();
   /** The rows since the first one of the open block. A pointer needs the block's length, and rows keep their order. */

@@ -56,11 +56,16 @@ export class ValueFetch {
     const { file, offset } = this.gaps[from]!.pointer;
     const length = endOf(this.gaps[to - 1]!.pointer) - offset;
     try {
-      const bytes = this.deps.readInline?.(() => this.files.reader.readNow(file, offset, length, false, run));
+      const bytes = this.deps.readInline?.(() =>
+        this.files.reader.readNow(file, offset, length, false, scratch),
+      );
       if (bytes?.length !== length) return false;
       for (let at = from; at < to; ) {
         const { pointer } = this.gaps[at]!;
-        at = this.fillFrom(new Block(run.slice(pointer.offset - offset, pointer.blockBytes), pointer), at);
+        at = this.fillFrom(
+          new Block(scratch.slice(pointer.offset - offset, pointer.blockBytes), pointer),
+          at,
+        );
       }
       return true;
     } catch {
@@ -113,7 +118,8 @@ export class ValueFetch {
   }
 }
 
-const run = new Slicer(Buffer.allocUnsafeSlow(INLINE_BYTES_MAX));
+/** Holds the blocks of the latest synchronous read. */
+const scratch = new Slicer(Buffer.allocUnsafeSlow(INLINE_BYTES_MAX));
 
 function endOf({ offset, blockBytes }: ValuePointer): number {
   return offset + blockBytes;

@@ -46,14 +46,14 @@ class Arena implements RowKind<number> {
 
   /** In a range-partitioned table, all ranks are equal. A loop is several times faster than `Buffer.compare`. */
   compare(stored: number, other: number): number {
-    const left = this.slabOf(stored).bytes;
+    const left = this.slabOf(stored);
     const leftAt = offsetOf(stored) + ROW_HEADER_BYTES;
-    const leftBytes = keyBytesAt(this.slabOf(stored), offsetOf(stored));
-    const right = this.slabOf(other).bytes;
+    const leftBytes = keyBytesAt(left, offsetOf(stored));
+    const right = this.slabOf(other);
     const rightAt = offsetOf(other) + ROW_HEADER_BYTES;
-    const rightBytes = keyBytesAt(this.slabOf(other), offsetOf(other));
+    const rightBytes = keyBytesAt(right, offsetOf(other));
     for (let at = 0; at < leftBytes && at < rightBytes; at++) {
-      const difference = left[leftAt + at]! - right[rightAt + at]!;
+      const difference = left.bytes[leftAt + at]! - right.bytes[rightAt + at]!;
       if (difference !== 0) return difference;
     }
     return leftBytes - rightBytes;

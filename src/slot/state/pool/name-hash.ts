@@ -19,7 +19,7 @@ export function hashName(name: string): number {
   return latest.hash;
 }
 
-/** Spares the next calls to `hashName` for this name their work. */
+/** Caches a known hash for the next calls to `hashName`. */
 export function rememberHash(name: string, hash: number): void {
   latest.hash = hash;
   latest.name = name.length <= REMEMBERED_LENGTH_MAX ? name : NO_NAME;
