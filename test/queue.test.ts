@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { Queue } from '../src/util/queue.js';
 
-test('items come out in FIFO order after any sequence of pushes and shifts', () => {
+test('items come out in FIFO order after any sequence of pushes, shifts and pops', () => {
   // A positive count pushes that many items, and a negative count removes them.
   const steps = fc.array(fc.integer({ min: -200, max: 200 }), { maxLength: 30 });
   fc.assert(
@@ -17,10 +17,28 @@ test('items come out in FIFO order after any sequence of pushes and shifts', () 
           queue.push(next);
           plain.push(next++);
         }
-        for (let i = 0; i < -count; i++) assert.equal(queue.shift(), plain.shift());
+        for (let i = 0; i < -count; i++) {
+          const end = count % 3 === 0 ? 'pop' : 'shift';
+          assert.equal(queue[end](), plain[end]());
+        }
         assert.deepEqual([queue.length, queue.first, queue.last], [plain.length, plain[0], plain.at(-1)]);
         assert.deepEqual([...queue], plain);
       }
     }),
+  );
+});
+
+test('an iterator keeps its place while the queue shrinks', () => {
+  const items = Array.from({ length: 1000 }, (_, at) => at);
+  const queue = new Queue(items);
+  const seen = [];
+  for (const item of queue) {
+    seen.push(item);
+    queue.shift();
+    queue.shift();
+  }
+  assert.deepEqual(
+    seen,
+    items.filter((item) => item % 2 === 0),
   );
 });

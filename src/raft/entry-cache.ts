@@ -7,6 +7,7 @@
  * - `bytes` is the sum of `entryBytes` over the cached entries.
  */
 import { invariant } from '../util/assert.js';
+import { Queue } from '../util/queue.js';
 import { EntryAllocator } from './entry-allocator.js';
 import type { Entry, Index, Term } from './message.js';
 
@@ -35,31 +36,23 @@ export function bytesOfTerm(
   return bytes;
 }
 
-/** Replaces an evicted entry, whose data would otherwise stay in memory until the array is compacted. */
-const EVICTED: Entry = { index: 0, term: 0, kind: 'command', data: Buffer.alloc(0) };
-
 export class EntryCache {
   /** Index of the first cached entry, or of the next entry to be pushed if the cache is empty. */
   first: Index;
   bytes = 0;
-  private entries: Entry[] = [];
+  private readonly entries = new Queue<Entry>();
   private readonly allocator = new EntryAllocator();
-  /**
-   * Number of evicted elements at the front of `entries`. The array is compacted when they make up half of
-   * it.
-   */
-  private evictedCount = 0;
 
   constructor(first: Index) {
     this.first = first;
   }
 
   get length(): number {
-    return this.entries.length - this.evictedCount;
+    return this.entries.length;
   }
 
   get(index: Index): Entry | undefined {
-    return index < this.first ? undefined : this.entries[this.evictedCount + index - this.first];
+    return index < this.first ? undefined : this.entries.at(index - this.first);
   }
 
   push(entry: Entry): void {
@@ -83,28 +76,24 @@ export class EntryCache {
   }
 
   dropFirst(): void {
-    const entry = this.entries[this.evictedCount];
+    const entry = this.entries.shift();
     invariant(entry !== undefined, 'entry cache: cannot evict from an empty cache');
     this.bytes -= entryBytes(entry);
-    this.entries[this.evictedCount++] = EVICTED;
     this.first++;
-    if (this.evictedCount < 64 || this.evictedCount * 2 < this.entries.length) return;
-    this.entries = this.entries.slice(this.evictedCount);
-    this.evictedCount = 0;
   }
 
   /** Empties the cache. The next entry must have the index `first`. */
   reset(first: Index): void {
-    this.entries = [];
-    this.evictedCount = 0;
+    this.entries.clear();
     this.bytes = 0;
     this.first = first;
   }
 
   /** Returns the entries in the inclusive range from `from` to `to`, all of which must be cached. */
   range(from: Index, to: Index): Entry[] {
-    const start = this.evictedCount + from - this.first;
-    return this.entries.slice(start, start + to - from + 1);
+    const range: Entry[] = [];
+    for (let index = from; index <= to; index++) range.push(this.get(index)!);
+    return range;
   }
 
   /**
@@ -114,8 +103,8 @@ export class EntryCache {
   batch(from: Index, bytesMax: number): Entry[] {
     const batch: Entry[] = [];
     let bytes = 0;
-    for (let at = this.evictedCount + from - this.first; at < this.entries.length; at++) {
-      const entry = this.entries[at]!;
+    for (let at = from - this.first; at < this.entries.length; at++) {
+      const entry = this.entries.at(at)!;
       bytes += entryBytes(entry);
       if (batch.length > 0 && bytes > bytesMax) break;
       batch.push(entry);

@@ -1,63 +1,86 @@
 /**
- * A FIFO queue with amortized constant-time `shift`. Once an array has a few tens of thousands of items,
- * `Array.prototype.shift` moves all of them on every call.
+ * A FIFO queue in a ring buffer. Once an array has a few tens of thousands of items, `Array.prototype.shift` moves all of
+ * them on every call. And an array that is replaced after V8 has promoted it keeps its items alive until a full collection.
  */
 
-/**
- * The array is compacted when at least this many items have been removed, and they make up at least half of
- * it.
- */
-const COMPACT_AFTER_MIN = 64;
+const CAPACITY_MIN = 4;
+/** A smaller buffer never shrinks. */
+const KEPT_CAPACITY = 64;
 
 export class Queue<Item> {
-  private items: (Item | undefined)[];
-  /** The index of the first item, which equals the number of items removed since the last compaction. */
+  /** Its length is zero or a power of two. */
+  private items: (Item | undefined)[] = [];
   private head = 0;
+  private count = 0;
+  /** Lets an iterator keep its place while items are removed. */
+  private shifted = 0;
 
   constructor(items: Iterable<Item> = []) {
-    this.items = [...items];
+    for (const item of items) this.push(item);
   }
 
   get length(): number {
-    return this.items.length - this.head;
+    return this.count;
   }
 
   get first(): Item | undefined {
-    return this.items[this.head];
+    return this.at(0);
   }
 
   get last(): Item | undefined {
-    return this.length === 0 ? undefined : this.items.at(-1);
+    return this.count === 0 ? undefined : this.at(this.count - 1);
   }
 
   /** Returns the item that has `index` items before it. `index` must not be negative. */
   at(index: number): Item | undefined {
-    return this.items[this.head + index];
+    return index < this.count ? this.items[this.placeOf(index)] : undefined;
   }
 
   push(item: Item): void {
-    this.items.push(item);
+    if (this.count === this.items.length) this.resize(Math.max(CAPACITY_MIN, 2 * this.count));
+    this.items[this.placeOf(this.count++)] = item;
   }
 
   shift(): Item | undefined {
-    if (this.length === 0) return undefined;
-    const item = this.items[this.head];
-    this.items[this.head++] = undefined;
-    if (this.head >= COMPACT_AFTER_MIN && 2 * this.head >= this.items.length) this.compact();
-    return item;
+    if (this.count === 0) return undefined;
+    const { head } = this;
+    this.head = this.placeOf(1);
+    this.shifted++;
+    return this.remove(head);
+  }
+
+  pop(): Item | undefined {
+    return this.count === 0 ? undefined : this.remove(this.placeOf(this.count - 1));
   }
 
   clear(): void {
     this.items = [];
     this.head = 0;
+    this.count = 0;
   }
 
   *[Symbol.iterator](): Iterator<Item> {
-    for (let at = this.head; at < this.items.length; at++) yield this.items[at]!;
+    for (let next = this.shifted; next < this.shifted + this.count; next = Math.max(next + 1, this.shifted))
+      yield this.at(next - this.shifted)!;
   }
 
-  private compact(): void {
-    this.items = this.items.slice(this.head);
+  private placeOf(index: number): number {
+    return (this.head + index) & (this.items.length - 1);
+  }
+
+  private remove(place: number): Item | undefined {
+    const { items } = this;
+    const item = items[place];
+    items[place] = undefined;
+    if (4 * --this.count < items.length && items.length > KEPT_CAPACITY) this.resize(items.length / 2);
+    return item;
+  }
+
+  private resize(capacity: number): void {
+    const items = new Array<Item | undefined>(capacity).fill(undefined);
+    for (let index = 0; index < this.count; index++) items[index] = this.at(index);
+    this.items.fill(undefined);
+    this.items = items;
     this.head = 0;
   }
 }
