@@ -266,7 +266,7 @@ function writeChunk(handle: FileHandle, chunk: Uint8Array, position: number): Pr
   });
 }
 
-async function readRange(
+export async function readRange(
   path: string,
   offset: number,
   length: number,

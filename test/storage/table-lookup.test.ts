@@ -10,10 +10,12 @@ import { encodeLevelDatabase } from '../../src/storage/engine/level-encoder.js';
 import { type LevelEngineOptions, openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { readManifest, tableFileName } from '../../src/storage/engine/level-manifest.js';
 import { readAllRows, readSteps } from '../../src/storage/engine/rows.js';
+import { FileReader } from '../../src/storage/file-reader.js';
 import { BlockCursor } from '../../src/storage/lookup/block-cursor.js';
 import { SortedKeys } from '../../src/storage/lookup/sorted-keys.js';
 import { ASK_DATABASE, TableLookup } from '../../src/storage/lookup/table-lookup.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
+import { sumOf } from '../../src/util/lists.js';
 import { run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { eventually } from '../../testkit/wait.js';
@@ -297,4 +299,20 @@ test('more tables can be read than the process may have open', async (context) =
   const node = [process.execPath, '--input-type=module', '--eval', script, module, path, ...keys.map(String)];
   const { stdout, stderr } = await run('sh', ['-c', 'ulimit -n 200 && exec "$@"', 'sh', ...node]);
   assert.equal(stdout.trim(), '400', stderr);
+});
+
+test('concurrent searches share the reads of an index and its filters', async (context) => {
+  const { engine, other, path } = await open(context, { writeBufferBytes: 4096 * KIB });
+  await fill(engine, 10_000);
+  await compactAll(engine);
+  const { mock } = context.mock.method(FileReader.prototype, 'read');
+  const keys = rowNumbers(1000).map((at) => Buffer.concat([rowKey(10 * at), Buffer.alloc(at % 2)]));
+  const rows = await other.getMany(keys, (some) => engine.getMany(some), NEVER_INLINE);
+  assert.deepEqual(
+    rows.map(Boolean),
+    keys.map((_, at) => at % 2 === 0),
+  );
+  const readBytes = sumOf(mock.calls, (call) => call.arguments[2]!);
+  const tableBytes = sumOf([...(await readManifest(path)).tables.values()], ({ bytes }) => bytes);
+  assert.ok(readBytes > 0 && readBytes < 1.5 * tableBytes, `read ${readBytes} bytes of ${tableBytes}`);
 });

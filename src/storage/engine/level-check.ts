@@ -19,6 +19,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { plural } from '../../util/plural.js';
 import { CorruptionError, ignoreMissing, toReadError } from '../corruption.js';
+import { readRange } from '../node-files.js';
 import { checkTable, readBatchHeader, scanLevelLog } from './level-format.js';
 import { type Manifest, readManifest } from './level-manifest.js';
 
@@ -74,8 +75,8 @@ export async function listFileNames(path: string): Promise<readonly string[]> {
  * Verifies the checksums of a table file. A missing file is ignored, because a compaction may have deleted it
  * in the meantime.
  */
-export async function checkTableFile(file: string): Promise<void> {
-  const bytes = await readFile(file)
+export async function checkTableFile(file: string, allocate?: (bytes: number) => Buffer): Promise<void> {
+  const bytes = await readRange(file, 0, Number.POSITIVE_INFINITY, allocate)
     .catch(ignoreMissing)
     .catch((error) => Promise.reject(toReadError(file, error)));
   if (bytes !== undefined) withFileContext(file, () => checkTable(bytes));

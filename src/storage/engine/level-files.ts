@@ -17,7 +17,7 @@ export const LOG_FILE_BYTES_MAX = 64 * 1024 * 1024;
 
 const TABLE_FILE_BYTES = 2 * 1024 * 1024;
 /** LevelDB opens tables only for scans and compactions, which need few at a time. */
-export const OPEN_FILES_MAX = 128;
+export const OPEN_FILES_MAX = 80;
 const TABLE_FILES_TARGET = 8192;
 /** A compaction writes up to about this many files before it deletes its inputs. */
 const FILES_PER_COMPACTION = 16;

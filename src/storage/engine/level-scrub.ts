@@ -9,6 +9,8 @@ import { tableFileName } from './level-manifest.js';
 const REST_MS_MIN = 60_000;
 /** The rest between two passes is this many times the work of one. */
 const REST_FACTOR = 200;
+/** Most tables differ only slightly in size. */
+const HEADROOM = 1.1;
 
 interface Database {
   readonly location: string;
@@ -17,6 +19,7 @@ interface Database {
 
 export class TableScrub {
   private remaining: string[] = [];
+  private buffer: Buffer | undefined;
   private busyMs = 0;
   private dueAtMs: number;
   /** True while a full compaction is waiting for the pass. */
@@ -47,10 +50,17 @@ export class TableScrub {
     const name = this.remaining.at(-1);
     if (name === undefined) return false;
     const startMs = this.nowMs();
-    await checkTableFile(join(this.database.location, name));
+    await checkTableFile(join(this.database.location, name), this.reuseBuffer);
     this.remaining.pop();
+    if (this.remaining.length === 0) this.buffer = undefined;
     this.busyMs += this.nowMs() - startMs;
     this.dueAtMs = this.nowMs() + Math.max(REST_MS_MIN, REST_FACTOR * this.busyMs);
     return true;
   }
+
+  private readonly reuseBuffer = (bytes: number): Buffer => {
+    if (this.buffer === undefined || this.buffer.length < bytes)
+      this.buffer = Buffer.allocUnsafeSlow(Math.ceil(HEADROOM * bytes));
+    return this.buffer;
+  };
 }

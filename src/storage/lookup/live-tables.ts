@@ -51,7 +51,7 @@ export class LiveTables {
       for (const level of [previous?.level, info?.level])
         if (level !== undefined && !added.has(level)) added.set(level, []);
       if (info === undefined) {
-        previous?.table.unload();
+        previous?.table.discard();
         this.byNumber.delete(number);
         continue;
       }

@@ -13,16 +13,21 @@ export class SortedKeys {
   private readonly starts: Int32Array;
 
   /** Key `i` is the part of `keys` from `bounds[2 * i]` up to `bounds[2 * i + 1]`. No reference to either is kept. */
-  constructor(keys: Buffer, bounds: readonly number[]) {
+  constructor(
+    keys: Buffer,
+    bounds: readonly number[],
+    allocate = (bytes: number): ArrayBufferLike => new ArrayBuffer(bytes),
+  ) {
     const count = bounds.length / 2;
     const prefixBytes = count === 0 ? 0 : commonPrefixBytes(keys, bounds);
     this.prefix = Buffer.allocUnsafeSlow(prefixBytes);
     keys.copy(this.prefix, 0, bounds[0]);
-    this.heads = new Int32Array(count);
-    this.starts = new Int32Array(count + 1);
+    this.heads = new Int32Array(allocate(4 * count), 0, count);
+    this.starts = new Int32Array(allocate(4 * (count + 1)), 0, count + 1);
+    this.starts[0] = 0;
     for (let i = 0; i < count; i++)
       this.starts[i + 1] = this.starts[i]! + bounds[2 * i + 1]! - bounds[2 * i]! - prefixBytes;
-    this.suffixes = Buffer.allocUnsafeSlow(this.starts[count]!);
+    this.suffixes = Buffer.from(allocate(this.starts[count]!), 0, this.starts[count]);
     for (let i = 0, to = 0; i < count; i++) {
       const start = bounds[2 * i]! + prefixBytes;
       const end = bounds[2 * i + 1]!;
@@ -38,10 +43,6 @@ export class SortedKeys {
       return [end - length, end];
     });
     return new SortedKeys(Buffer.concat(keys), bounds);
-  }
-
-  get bytes(): number {
-    return this.prefix.length + this.heads.byteLength + this.suffixes.length + this.starts.byteLength;
   }
 
   /** Returns the number of keys that are less than `key`. */

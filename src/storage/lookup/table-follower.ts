@@ -30,11 +30,15 @@ export interface FollowerOptions {
   readonly onGivenUp?: ((error: unknown) => void) | undefined;
 }
 
+/** The list of hashes is reused, unless a write has more keys than this. */
+const KEPT_HASHES = 128 * 1024;
+
 export class TableFollower {
   readonly recentPrefixes = new RecentPrefixes();
   private readonly recentKeys: RecentKeys;
   /** The hashes of the keys in the write that is in progress. */
-  private readonly written: number[] = [];
+  private written = new Int32Array(KEPT_HASHES);
+  private writtenCount = 0;
   private readonly writtenPrefixes: number[] = [];
   /** The log of the current generation, and its size after the latest write. */
   private log = { number: 0, bytes: 0 };
@@ -54,14 +58,19 @@ export class TableFollower {
 
   /** Must be called for each key of the next write. */
   addKey(key: Buffer): void {
-    this.written.push(filterHashOf(key));
+    const { written } = this;
+    if (this.writtenCount === written.length) {
+      this.written = new Int32Array(2 * written.length);
+      this.written.set(written);
+    }
+    this.written[this.writtenCount++] = filterHashOf(key);
     const prefix = prefixOf(key);
     if (prefix !== this.writtenPrefixes.at(-1)) this.writtenPrefixes.push(prefix);
   }
 
   /** Must be called before LevelDB gets the write. One loop for all keys lets their cache misses overlap. */
   beforeWrite(): void {
-    for (const hash of this.written) this.recentKeys.add(hash);
+    for (let at = 0; at < this.writtenCount; at++) this.recentKeys.add(this.written[at]!);
     for (const prefix of this.writtenPrefixes) this.recentPrefixes.add(prefix);
   }
 
@@ -78,7 +87,8 @@ export class TableFollower {
       this.publish(undefined);
       this.options.onGivenUp?.(error);
     }
-    this.written.length = 0;
+    this.writtenCount = 0;
+    if (this.written.length > KEPT_HASHES) this.written = new Int32Array(KEPT_HASHES);
     this.writtenPrefixes.length = 0;
   }
 
@@ -116,7 +126,7 @@ export class TableFollower {
     const sizeOf = (number: number): number | undefined =>
       statSync(join(path, `${String(number).padStart(6, '0')}.log`), { throwIfNoEntry: false })?.size;
     const bytes = sizeOf(this.log.number);
-    if (bytes !== undefined && (bytes > this.log.bytes || this.written.length === 0)) {
+    if (bytes !== undefined && (bytes > this.log.bytes || this.writtenCount === 0)) {
       this.log.bytes = bytes;
       return;
     }

@@ -8,6 +8,8 @@
  * LevelDB itself serves the keys that match. It also takes over if a file cannot be read, which usually means that a
  * compaction has just deleted it, and reports the error otherwise.
  */
+
+import { ChurnMap } from '../../util/churn-map.js';
 import { CorruptionError, catchCorruption } from '../corruption.js';
 import type { EngineRange } from '../engine/engine.js';
 import { filterHashOf } from '../engine/level-filter.js';
@@ -40,6 +42,7 @@ export class TableLookup {
   private recentKeys: RecentKeys | undefined;
   private readonly tables = new LiveTables();
   private readonly files: FileReader;
+  private readonly readsInFlight = new ChurnMap<string, Promise<Buffer>>();
   private isClosed = false;
 
   /** The root of `files` is the database's directory. */
@@ -139,13 +142,23 @@ export class TableLookup {
       const place = `${table.number} ${offset}`;
       const bytes = fetched.get(place);
       if (bytes === undefined)
-        fetching.push(this.files.read(table.number, offset, length).then((read) => fetched.set(place, read)));
+        fetching.push(this.readOnce(place, table, offset, length).then((read) => fetched.set(place, read)));
       return bytes;
     };
     for (;;) {
       const found = searchRuns(runs, key, hash, source);
       if (found !== ASK_DATABASE || !(await fetching.pop()?.catch(() => false))) return found;
     }
+  }
+
+  /** Hundreds of searches may reach a new table together, and all need its index and its filters. */
+  private readOnce(place: string, table: Table, offset: number, length: number): Promise<Buffer> {
+    let read = this.readsInFlight.get(place);
+    if (read === undefined) {
+      read = this.files.read(table.number, offset, length).finally(() => this.readsInFlight.delete(place));
+      this.readsInFlight.set(place, read);
+    }
+    return read;
   }
 
   /** For reads that probably go to the disk. It costs the disk little more, and fills the page cache several times as fast. */

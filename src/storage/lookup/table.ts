@@ -6,6 +6,8 @@
  * searches often miss. In the last level, which holds nine tenths of the keys, that is rarely the case.
  */
 import { allocateShortLived, ByteWriter, Slicer, sliceOf } from '../../util/bytes.js';
+import { sumOf } from '../../util/lists.js';
+import { SpareMemory } from '../../util/spare-memory.js';
 import { CorruptionError, catchCorruption } from '../corruption.js';
 import { blockMayContain } from '../engine/level-filter.js';
 import {
@@ -48,6 +50,9 @@ const latest = { table: undefined as Table | undefined, offset: 0, cursor: new B
 const storedBlock = new Slicer(Buffer.allocUnsafeSlow(32 * 1024));
 const unpackedBlock = Buffer.allocUnsafeSlow(16 * 1024);
 
+/** Under heavy writes, compactions replace several tables each second. */
+const spareMemory = new SpareMemory(3 * 1024 * 1024);
+
 function scratchFor(bytes: number): Buffer {
   return bytes <= unpackedBlock.length ? unpackedBlock : Buffer.allocUnsafeSlow(bytes);
 }
@@ -62,6 +67,8 @@ export class Table {
   private filters: Buffer | undefined;
   /** A miss adds `HITS_PER_MISS`, and a hit subtracts one. */
   private misses = 0;
+  /** Holds the index and the filters. */
+  private memory: readonly ArrayBufferLike[] = [];
   wasRecentlyUsed = false;
 
   constructor(
@@ -117,12 +124,17 @@ export class Table {
   /** Frees the memory of the index and the filters. */
   unload(): void {
     this.misses = 0;
-    this.keep(undefined, undefined);
+    this.keep(undefined, undefined, []);
+  }
+
+  /** Like `unload`, but lets other tables reuse the memory. No search or scan may be on the stack. */
+  discard(): void {
+    for (const part of this.memory) spareMemory.release(part);
+    this.unload();
   }
 
   get memoryBytes(): number {
-    const { index, filters = NO_FILTERS } = this;
-    return index === undefined ? 0 : index.separators.bytes + index.handles.byteLength + filters.length;
+    return sumOf(this.memory, ({ byteLength }) => byteLength);
   }
 
   private openBlock(handle: BlockHandle, source: TableSource): boolean {
@@ -145,14 +157,16 @@ export class Table {
     const [metaIndex, handle] = readFooter(footer);
     const stored = this.read(handle, source);
     if (stored === undefined) return undefined;
-    const index = parseIndex(unpackBlock(stored, handle), metaIndex);
-    this.keep(index, undefined);
+    const memory: ArrayBufferLike[] = [];
+    const index = parseIndex(unpackBlock(stored, handle), metaIndex, (bytes) => allocateIn(memory, bytes));
+    this.keep(index, undefined, memory);
     return index;
   }
 
   /** The table is readable without its filters, so their corruption is left to the scrub. */
   private loadFilters(index: Index, source: TableSource): boolean {
     let filters: Buffer = NO_FILTERS;
+    const memory = [...this.memory];
     try {
       const metaIndex = this.read(index.metaIndex, source);
       if (metaIndex === undefined) return false;
@@ -160,18 +174,22 @@ export class Table {
       if (handle !== undefined) {
         const stored = this.read(handle, source);
         if (stored === undefined) return false;
-        filters = unpackBlock(stored, handle, Buffer.allocUnsafeSlow);
+        filters = unpackBlock(stored, handle, (bytes) => Buffer.from(allocateIn(memory, bytes), 0, bytes));
       }
     } catch (error) {
       catchCorruption(error);
     }
-    if (this.index === index) this.keep(index, filters);
+    if (this.index === index) this.keep(index, filters, memory);
     return true;
   }
 
-  private keep(index: Index | undefined, filters: Buffer | undefined): void {
+  private keep(
+    index: Index | undefined,
+    filters: Buffer | undefined,
+    memory: readonly ArrayBufferLike[],
+  ): void {
     const bytesBefore = this.memoryBytes;
-    [this.index, this.filters] = [index, filters];
+    [this.index, this.filters, this.memory] = [index, filters, memory];
     this.onResized(this, this.memoryBytes - bytesBefore);
   }
 
@@ -182,6 +200,11 @@ export class Table {
   }
 }
 
+function allocateIn(memory: ArrayBufferLike[], bytes: number): ArrayBufferLike {
+  memory.push(spareMemory.take(bytes));
+  return memory.at(-1)!;
+}
+
 function throwUnavailable(): never {
   throw new Error('the table file cannot be read now');
 }
@@ -190,7 +213,11 @@ function boundOf(internalKey: string): Buffer {
   return Buffer.alloc(userKey(internalKey).length, internalKey, 'latin1');
 }
 
-function parseIndex(block: Buffer, metaIndex: BlockHandle): Index {
+function parseIndex(
+  block: Buffer,
+  metaIndex: BlockHandle,
+  allocate: (bytes: number) => ArrayBufferLike,
+): Index {
   const keys = new ByteWriter(block.length);
   const bounds: number[] = [];
   const handles: number[] = [];
@@ -201,6 +228,8 @@ function parseIndex(block: Buffer, metaIndex: BlockHandle): Index {
   }
   if (handles.length === 0) throw new CorruptionError('table file has no blocks');
   // The last separator is unnecessary, and so short that it would spoil the common prefix.
-  const separators = new SortedKeys(keys.take(), bounds.slice(0, -2));
-  return { separators, handles: new Uint32Array(handles), metaIndex };
+  const separators = new SortedKeys(keys.take(), bounds.slice(0, -2), allocate);
+  const packed = new Uint32Array(allocate(4 * handles.length), 0, handles.length);
+  packed.set(handles);
+  return { separators, handles: packed, metaIndex };
 }
