@@ -17,8 +17,8 @@ const LONGEST_COPY_TAG = 2 | ((COPY_BYTES_MAX - 1) << 2);
 const SHORT_LITERAL_BYTES_MAX = 60;
 /** Four bytes of length follow this tag. */
 const LONGEST_LITERAL_TAG = 63 << 2;
-/** Shorter runs are copied in a loop, which is faster than creating a view of them. */
-const BULK_COPY_BYTES_MIN = 48;
+/** Shorter runs are copied in a loop, which is faster than a native call. */
+const BULK_COPY_BYTES_MIN = 192;
 const HASH_BITS = 12;
 /** The input is compressed in fragments of this size, so every distance fits into two bytes. */
 const FRAGMENT_BYTES = 64 * 1024;
@@ -34,9 +34,11 @@ const work = new Uint8Array(FRAGMENT_BYTES + compressedBytesMax(FRAGMENT_BYTES))
 const words = new DataView(work.buffer);
 const output = new Slicer(Buffer.from(work.buffer));
 
-/** Callers usually decompress into the same buffer again. */
-let latestTarget = new Slab(Buffer.alloc(0));
-const KEPT_TARGET_BYTES_MAX = 128 * 1024;
+/** Holds the output of a decompression, followed by its input, unless they are unusually large. */
+const decoding = new Slab(Buffer.allocUnsafeSlow(256 * 1024));
+const decodingWords = decoding.words;
+/** Short elements are copied in steps of this size, so a copy may overrun its end. */
+const STEP_BYTES = 16;
 
 /** Returns the space that `compressSnappy` may need for an input of this size. */
 export function compressedBytesMax(inputBytes: number): number {
@@ -115,7 +117,7 @@ function writeLiteral(from: number, end: number, start: number): number {
     for (let rest = length - 1; rest > 0; rest >>>= 8) work[to++] = rest;
     work[start] = (SHORT_LITERAL_BYTES_MAX + to - start - 2) << 2;
   }
-  if (length >= 4 * BULK_COPY_BYTES_MIN) work.copyWithin(to, from, end);
+  if (length >= BULK_COPY_BYTES_MIN) work.copyWithin(to, from, end);
   else for (let at = 0; at < length; at += 4) words.setInt32(to + at, words.getInt32(from + at, true), true);
   return to + length;
 }
@@ -135,87 +137,110 @@ function writeCopy(distance: number, length: number, start: number): number {
   return to;
 }
 
-/**
- * Decompresses `input` from offset `start` on, and throws `CorruptionError` if it is invalid. With `prefixBytes`, it
- * may stop once it has that many bytes. `allocate` supplies the output buffer, which may be larger than requested.
- */
+/** Like `borrowDecompressed`. `allocate` supplies the output buffer, which may be larger than requested. */
 export function decompressSnappy(
   input: Buffer,
   start = 0,
   prefixBytes = Number.POSITIVE_INFINITY,
   allocate: (bytes: number) => Buffer = Buffer.allocUnsafe,
 ): Buffer {
+  const bytes = borrowDecompressed(input, start, prefixBytes);
+  const out = allocate(bytes.length);
+  out.set(bytes);
+  return out.length === bytes.length ? out : sliceOf(out, 0, bytes.length);
+}
+
+/**
+ * Decompresses `input` from offset `start` on, and throws `CorruptionError` if it is invalid. It may stop once it has
+ * `prefixBytes`. The result is valid until the next decompression.
+ */
+export function borrowDecompressed(input: Buffer, start: number, prefixBytes: number): Buffer {
   let at = start;
   let total = 0;
   for (let scale = 1; at === start || input[at - 1]! >= 128; scale *= 128) {
     assertValid(at < Math.min(start + 5, input.length));
     total += (input[at++]! & 127) * scale;
   }
-  assertValid(total <= input.length * EXPANSION_MAX && total < 2 ** 30);
-  const out = allocate(total);
-  const target = out === latestTarget.bytes ? latestTarget : new Slab(out);
-  if (out.length <= KEPT_TARGET_BYTES_MAX) latestTarget = target;
-  const filled = decodeElements(new Slab(input), at, target, total | 0, Math.min(prefixBytes, total + 1) | 0);
+  const inputAt = total + STEP_BYTES;
+  const end = inputAt + input.length;
+  assertValid(total <= input.length * EXPANSION_MAX && end + STEP_BYTES < 2 ** 31);
+  const slab =
+    end + STEP_BYTES <= decoding.bytes.length ? decoding : new Slab(Buffer.allocUnsafeSlow(end + STEP_BYTES));
+  slab.bytes.set(input, inputAt);
+  const filled = decodeElements(
+    slab,
+    (inputAt + at) | 0,
+    end | 0,
+    total | 0,
+    Math.min(prefixBytes, total + 1) | 0,
+  );
   assertValid(filled === total || filled >= prefixBytes);
-  return filled === out.length ? out : target.slice(0, filled);
+  return slab.slice(0, filled);
 }
 
-/** Returns the length of the output, or -1 if the input is invalid. */
+/** Decodes a part of the slab to its start. Returns the length of the output, or -1 if the input is invalid. */
 function decodeElements(
-  source: Slab,
+  { words, bytes }: Slab,
   start: number,
-  target: Slab,
+  end: number,
   total: number,
   wantedBytes: number,
 ): number {
-  const input = source.words;
-  const end = source.bytes.length | 0;
   let filled = 0;
   for (let at = start; at < end && filled < wantedBytes; ) {
-    const tag = input.getUint8(at++);
-    const kind = tag & 3;
-    let length = kind === 1 ? MATCH_BYTES_MIN + ((tag >> 2) & 7) : 1 + (tag >> 2);
-    const operandBytes = kind === 0 ? Math.max(0, length - SHORT_LITERAL_BYTES_MAX) : 1 << (kind - 1);
-    if (at + operandBytes > end) return -1;
-    let operand = 0;
-    for (let shift = 0; shift < 8 * operandBytes; shift += 8) operand |= input.getUint8(at++) << shift;
+    const head = words.getInt32(at++, true);
+    const kind = head & 3;
+    let length = 1 + ((head & 0xff) >> 2);
+    let from = at;
     if (kind === 0) {
-      if (operandBytes > 0) length = 1 + operand;
-      if (operand < 0 || length > end - at || length > total - filled) return -1;
-      source.copy(at, length, target, filled);
-      at += length;
-    } else {
-      const distance = kind === 1 ? ((tag >> 5) << 8) | operand : operand;
-      // A long match is stored as a run of equal elements.
-      while (tag === LONGEST_COPY_TAG && isRepeated(source.bytes, at) && filled + length < wantedBytes) {
-        length += COPY_BYTES_MAX;
-        at += 3;
+      if (length > SHORT_LITERAL_BYTES_MAX) {
+        from += length - SHORT_LITERAL_BYTES_MAX;
+        length = ((words.getInt32(at, true) & (-1 >>> (32 - 8 * (from - at)))) + 1) | 0;
       }
-      if (distance <= 0 || distance > filled || length > total - filled) return -1;
-      if (length <= distance) target.copy(filled - distance, length, target, filled);
-      else repeatBytes(target.bytes, filled - distance, filled, length);
+      at = from + length;
+    } else {
+      if (kind === 1) {
+        length = MATCH_BYTES_MIN + ((head >> 2) & 7);
+        from = filled - (((head & 0xe0) << 3) | ((head >> 8) & 0xff));
+      } else from = filled - (kind === 2 ? (head >> 8) & 0xffff : words.getInt32(at, true));
+      at += 1 << (kind - 1);
+      if (from < 0 || from >= filled) return -1;
+      // A long match is stored as a run of equal elements.
+      if ((head & 0xff) === LONGEST_COPY_TAG)
+        for (
+          ;
+          at < end && filled + length < wantedBytes && (words.getInt32(at, true) ^ head) << 8 === 0;
+          at += 3
+        )
+          length += COPY_BYTES_MAX;
     }
+    if (at > end || length <= 0 || length > total - filled) return -1;
+    const overlapsWord = kind !== 0 && filled - from < 4;
+    if (length >= BULK_COPY_BYTES_MIN || overlapsWord || words !== decodingWords)
+      copyElement(bytes, from, filled, length);
+    else copyWords(from, filled, length);
     filled += length;
   }
   return filled;
 }
 
-/** Returns true if the element of three bytes at `at` equals the one before it. */
-function isRepeated(input: Buffer, at: number): boolean {
-  return (
-    at + 3 <= input.length &&
-    input[at] === input[at - 3] &&
-    input[at + 1] === input[at - 2] &&
-    input[at + 2] === input[at - 1]
-  );
+function copyWords(source: number, start: number, length: number): void {
+  const view = decodingWords;
+  for (let from = source, to = start; to < start + length; to += STEP_BYTES, from += STEP_BYTES) {
+    view.setInt32(to, view.getInt32(from, true), true);
+    view.setInt32(to + 4, view.getInt32(from + 4, true), true);
+    view.setInt32(to + 8, view.getInt32(from + 8, true), true);
+    view.setInt32(to + 12, view.getInt32(from + 12, true), true);
+  }
 }
 
-/** Copies earlier output. The source overlaps the destination, and thus repeats. */
-function repeatBytes(out: Buffer, from: number, start: number, length: number): void {
-  if (length < BULK_COPY_BYTES_MIN) for (let i = 0; i < length; i++) out[start + i] = out[from + i]!;
+/** Earlier output may overlap the destination, and then repeats. */
+function copyElement(bytes: Buffer, from: number, start: number, length: number): void {
+  if (from > start) bytes.copyWithin(start, from, from + length);
+  else if (length < BULK_COPY_BYTES_MIN) for (let i = 0; i < length; i++) bytes[start + i] = bytes[from + i]!;
   else
     for (let to = start, end = start + length; to < end; to += to - from)
-      out.copyWithin(to, from, Math.min(to, from + end - to));
+      bytes.copyWithin(to, from, Math.min(to, from + end - to));
 }
 
 function assertValid(isValid: boolean): asserts isValid {

@@ -23,6 +23,7 @@ import { CorruptionError } from '../corruption.js';
 import type { Slabs } from '../engine/packed-batch.js';
 import { keyBytesAt, ROW_HEADER_BYTES, valueBytesAt } from '../engine/packed-batch.js';
 import {
+  borrowDecompressed,
   borrowStored,
   compressedBytesMax,
   compressSnappy,
@@ -62,13 +63,6 @@ export interface BlockRow {
 export interface ValueExtent {
   readonly position: number;
   readonly valueBytes: number;
-}
-
-/** Holds the uncompressed rows of the block that is being read, unless it is unusually large. */
-const scratch = Buffer.allocUnsafeSlow(128 * 1024);
-
-function scratchFor(bytes: number): Buffer {
-  return bytes <= scratch.length ? scratch : Buffer.allocUnsafeSlow(bytes);
 }
 
 /** After `blocksMin` blocks in a row have not shrunk to `ratio`, only some small blocks are compressed, until one does. */
@@ -154,16 +148,16 @@ export class Block {
     return rows;
   }
 
-  /** Decompresses at least a prefix of the rows, for the calls to `borrowValue` that follow before another block is read. */
+  /** Decompresses at least a prefix of the rows, for the calls to `borrowValue` that follow before the next decompression. */
   unpack(prefixBytes = Number.POSITIVE_INFINITY): void {
     if (!this.isLegacy)
       this.unpacked =
         borrowStored(this.bytes, BLOCK_HEADER_BYTES + 1) ??
-        decompressSnappy(this.bytes, BLOCK_HEADER_BYTES + 1, prefixBytes, scratchFor);
+        borrowDecompressed(this.bytes, BLOCK_HEADER_BYTES + 1, prefixBytes);
     this.prefixBytes = prefixBytes;
   }
 
-  /** The result is valid until the next read of any block. Throws `CorruptionError` if another row is at the position. */
+  /** The result is valid until the next read of any block or table. Throws `CorruptionError` if another row is at the position. */
   borrowValue(key: Buffer, { position, valueBytes }: ValueExtent): Buffer {
     const end = position + ROW_OVERHEAD_BYTES + key.length + valueBytes;
     if (end > this.prefixBytes) this.unpack(end);
@@ -189,15 +183,15 @@ export class Block {
   }
 
   private legacyValue(key: Buffer, index: number): Buffer | undefined {
-    const row = this.legacyRows(scratchFor)[index];
+    const row = this.legacyRows(borrowDecompressed)[index];
     return row?.key.equals(key) ? row.value : undefined;
   }
 
-  private legacyRows(allocate?: (bytes: number) => Buffer): BlockRow[] {
+  private legacyRows(decompress: typeof borrowDecompressed = decompressSnappy): BlockRow[] {
     const input = new ByteReader(this.bytes, BLOCK_HEADER_BYTES);
     const entries: (readonly [key: Buffer, valueBytes: number])[] = [];
     for (let count = input.varint(); count > 0; count--) entries.push([input.bytes(), input.varint()]);
-    const values = new ByteReader(decompressSnappy(this.bytes, input.position, Infinity, allocate));
+    const values = new ByteReader(decompress(this.bytes, input.position, Infinity));
     return entries.map(([key, valueBytes], position) => ({ position, key, value: values.raw(valueBytes) }));
   }
 }
