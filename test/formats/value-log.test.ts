@@ -104,6 +104,22 @@ test('the value log writes the recorded bytes', async () => {
   );
 });
 
+test('the pointer of a string without an expiry omits its head', async () => {
+  const disk = new ValueLogDisk(SETTINGS);
+  const engine = await disk.open();
+  const batch = [put('key1', '\x01\x01\x00defgh'), put('key2', '\x01\x01\x01lmnopq')];
+  await engine.write(batch, SYNCED);
+  const keys = { from: Buffer.from('key'), to: Buffer.from('kez') };
+  const valuesOf = async (...scan: Parameters<typeof readAllRows>) =>
+    (await readAllRows(...scan)).map(([, value]) => value);
+  assert.deepEqual(
+    await valuesOf(disk.tree, keys),
+    ['ff03 01 00 27 00 08', 'ff02 01 00 27 0e 09 010101'].map(hex),
+  );
+  assert.deepEqual(await valuesOf(engine, { ...keys, headsOnly: true }), ['010100', '010101'].map(hex));
+  assert.deepEqual(await readModel(engine), withBatch(new Map(), batch));
+});
+
 test('a log of level 7 is collected without anything that its release could not read', async () => {
   const disk = await diskWith(LEVEL_7);
   disk.mayCreate = false;

@@ -6,6 +6,7 @@
  * bytes, which are all that a key scan needs. A value that starts like a pointer is escaped.
  *
  *   pointer  u8 0xff | u8 2 | varints: file, block offset, block length, position, value length | head
+ *   short    u8 0xff | u8 3 | the same varints                  (the head is `COMMON_HEAD`)
  *   legacy   u8 0xff | u8 1 | u32 file | u32 block offset | u32 block length | u8 position | u32 value length | head
  *   escaped  u8 0xff | u8 0 | value
  *
@@ -22,7 +23,9 @@ import { keyBytesAt, ROW_HEADER_BYTES, type Slabs, writeRowHeader } from '../eng
 import type { BlockLocation, ValueExtent } from './block.js';
 
 const MARKER = 0xff;
-const [ESCAPED, LEGACY_POINTER, POINTER] = [0, 1, 2];
+const [ESCAPED, LEGACY_POINTER, POINTER, SHORT_POINTER] = [0, 1, 2, 3];
+/** The head of a string without an expiry. */
+const COMMON_HEAD = Buffer.from([1, 1, 0]);
 const ESCAPE = Buffer.from([MARKER, ESCAPED]);
 const LEGACY_POINTER_BYTES = 19;
 const POINTER_VARINTS = 5;
@@ -45,15 +48,24 @@ export function addPointerRow(
   const out = slab.bytes;
   const start = source.copy(at + ROW_HEADER_BYTES, keyBytes, slab, tree.used + ROW_HEADER_BYTES);
   out[start] = MARKER;
-  out[start + 1] = POINTER;
+  const headAt = at + ROW_HEADER_BYTES + keyBytes;
+  const keptBytes = Math.min(headBytes, pointer.valueBytes);
+  const isShort = isCommonHead(source.bytes, headAt, keptBytes);
+  out[start + 1] = isShort ? SHORT_POINTER : POINTER;
   let end = writeVarint32(pointer.file, out, start + 2);
   end = writeVarint32(pointer.offset, out, end);
   end = writeVarint32(pointer.blockBytes, out, end);
   end = writeVarint32(pointer.position, out, end);
   end = writeVarint32(pointer.valueBytes, out, end);
-  end = source.copy(at + ROW_HEADER_BYTES + keyBytes, Math.min(headBytes, pointer.valueBytes), slab, end);
+  if (!isShort) end = source.copy(headAt, keptBytes, slab, end);
   writeRowHeader(slab, tree.used, keyBytes, end - start);
   tree.used = end;
+}
+
+function isCommonHead(bytes: Buffer, start: number, length: number): boolean {
+  if (length !== COMMON_HEAD.length) return false;
+  for (let at = 0; at < length; at++) if (bytes[start + at] !== COMMON_HEAD[at]) return false;
+  return true;
 }
 
 /** Decodes a stored value if it is a pointer. */
@@ -88,6 +100,7 @@ export function escapeValue(value: Buffer): Buffer {
 /** Returns the part of a value that is in the tree: the head for a pointer, and otherwise the whole value. */
 export function inlinePart(stored: Buffer): Buffer {
   if (!isMarked(stored)) return stored;
+  if (stored[1] === SHORT_POINTER) return COMMON_HEAD;
   if (stored[1] === LEGACY_POINTER) return stored.subarray(LEGACY_POINTER_BYTES);
   let at = ESCAPE.length;
   if (stored[1] === POINTER)
