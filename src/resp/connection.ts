@@ -37,7 +37,7 @@ import { OutputQueue } from './output-queue.js';
 import { ProtocolError, RequestParser } from './parser.js';
 import { error, type Reply } from './reply.js';
 import { completionBytes, isOutOfMemory, type Repeat, ReplyAdmission } from './reply-admission.js';
-import type { BatchedClient } from './reply-batcher.js';
+import type { BatchedClient, Timing } from './reply-batcher.js';
 import type { ReplySharing } from './reply-sharing.js';
 import { ReplyWriter } from './writer.js';
 
@@ -59,8 +59,6 @@ const READ_AHEAD_BYTES = 131_072;
 const OVERDRAFT_FACTOR = 3;
 /** How often a read that finds too little memory is repeated. */
 const REPEATS_MAX = 2;
-/** After a synchronous reply, this many requests are served in stages. For a client that only writes, that would be a delay. */
-const STAGED_REQUESTS = 8;
 
 export class Connection implements EvictableClient {
   readonly id: number;
@@ -98,8 +96,6 @@ export class Connection implements EvictableClient {
   private isProcessScheduled = false;
   private isSendScheduled = false;
   private isProcessing = false;
-  /** The value of `requests` after the latest small, synchronous replies. */
-  private servedAtOnce = -STAGED_REQUESTS;
   /** True if the last round of processing stopped before it had consumed all input. */
   private stalled = false;
   private paused = false;
@@ -288,21 +284,17 @@ export class Connection implements EvictableClient {
   // --- Internals -------------------------------------------------------------------------------------------
   private processReceived(): void {
     const { batcher } = this.scheduler;
-    if (
-      !batcher.isBatching ||
-      this.outgoing.length > 0 ||
-      this.requests - this.servedAtOnce >= STAGED_REQUESTS
-    )
-      return this.processRequests();
+    batcher.countInput(this.batchEntry);
+    if (!batcher.isBatching || this.outgoing.length > 0) return this.processRequests();
     this.isProcessScheduled = true;
     batcher.afterReads(this.batchEntry);
   }
 
-  private announceRequest(): Promise<void> | undefined {
+  private announceRequest(): Timing {
     const argv = this.mayDispatch() ? this.parse(true) : undefined;
-    const load = argv && this.handler.expect?.(argv);
+    const timing = argv && this.handler.expect?.(argv);
     // The other requests of a pipeline can start their own loads in the meantime.
-    return this.parser.hasUnparsedInput ? undefined : load;
+    return this.parser.hasUnparsedInput && timing !== 'first' ? undefined : timing;
   }
 
   private schedule(hasPriority = false): void {
@@ -483,7 +475,6 @@ export class Connection implements EvictableClient {
   /** Sends synchronous replies in a batch with those of other clients, unless they are large. */
   private flushBatched(): void {
     if (!this.outgoing.isSmall || this.state !== 'open') return this.flush();
-    this.servedAtOnce = this.requests;
     if (this.isSendScheduled) return;
     this.isSendScheduled = true;
     this.scheduler.batcher.send(this.batchEntry);

@@ -9,6 +9,7 @@
  *   queued clients and requests that arrive in the meantime.
  */
 import { type Env, LOOP_BUDGET_MS } from '../runtime/env.js';
+import type { Stage } from '../runtime/loop-stages.js';
 import { ReplyBatcher } from './reply-batcher.js';
 import { ReplySharing } from './reply-sharing.js';
 
@@ -37,8 +38,8 @@ export class FairScheduler {
   private isScheduled = false;
 
   constructor(
-    /** `Env.defer`, which runs a callback after those already queued in this event loop iteration. */
-    private readonly deferOnce: (run: () => void) => void,
+    /** `Env.defer`, or `LoopStages.defer` if there is a stage. */
+    private readonly deferOnce: (run: () => void, stage?: Stage) => void,
     private readonly requestsMax = REQUESTS_MAX,
     /** Runs a callback once the current callback has returned. */
     private readonly afterCallback: (run: () => void) => void = deferOnce,
@@ -49,12 +50,12 @@ export class FairScheduler {
   ) {
     this.replySharing = after && new ReplySharing(after);
     this.requestsLeft = requestsMax;
-    this.batcher = new ReplyBatcher((run) =>
+    this.batcher = new ReplyBatcher((run, stage) =>
       deferOnce(() => {
         // Unless other clients are waiting for it, a batch gets a new budget, so that it is not cut in two.
         if (!this.isScheduled) this.requestsLeft = requestsMax;
         run();
-      }),
+      }, stage),
     );
   }
 

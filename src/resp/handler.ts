@@ -7,6 +7,7 @@ import type { ClientMemory } from './client-memory.js';
 import type { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionLimits } from './limits.js';
 import type { Reply } from './reply.js';
+import type { Timing } from './reply-batcher.js';
 import type { ReplyWriter } from './writer.js';
 
 /**
@@ -39,11 +40,8 @@ export interface RequestHandler {
    * parsed until this one completes, as for AUTH and HELLO, which change how later requests are read.
    */
   execute(argv: Buffer[], respond: ReplyCallback): 'resume' | 'hold';
-  /**
-   * A hint that this request is next, and will run together with those of other clients. It must have no effect. The result
-   * says when the request is best run, and must resolve soon.
-   */
-  expect?(argv: Buffer[]): Promise<void> | undefined;
+  /** A hint that this request is next, and will run together with those of other clients. It must have no effect. */
+  expect?(argv: Buffer[]): Timing;
   /**
    * Called when the client closes its sending side. It may still be reading, or may be about to disconnect.
    */

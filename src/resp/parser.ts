@@ -48,6 +48,8 @@ const CR = 13;
 const LF = 10;
 const STAR = 42;
 const DOLLAR = 36;
+/** A longer list grows as its arguments arrive. */
+const RESERVED_ARGUMENTS_MAX = 256;
 
 export class RequestParser {
   /** May be changed between requests. */
@@ -58,6 +60,7 @@ export class RequestParser {
   private readonly inputBuffer = new InputBuffer();
   private stage: Stage = 'request';
   private argv: Buffer[] = [];
+  private argumentsRead = 0;
   private argumentsLeft = 0;
   private bulkBytes = 0;
   private requestBytes = 0;
@@ -182,6 +185,8 @@ export class RequestParser {
     this.checkCount(count);
     this.stage = count > 0 ? 'length' : 'request';
     this.argumentsLeft = count;
+    if (count > 0) this.argv = new Array(Math.min(count, RESERVED_ARGUMENTS_MAX));
+    this.argumentsRead = 0;
     return true;
   }
 
@@ -223,7 +228,7 @@ export class RequestParser {
   private takeBulk(): boolean {
     const bytes = this.inputBuffer.takeBlob(this.bulkBytes);
     if (bytes === undefined) return false;
-    this.argv.push(bytes);
+    this.argv[this.argumentsRead++] = bytes;
     this.argumentsLeft -= 1;
     this.stage = 'length';
     return true;

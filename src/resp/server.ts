@@ -32,7 +32,7 @@ export interface RespServerOptions {
    * certificate has changed.
    */
   readonly tls?: tls.TlsOptions | (() => tls.TlsOptions);
-  readonly env: Pick<Env, 'after' | 'defer' | 'log' | 'loopIterationMs'>;
+  readonly env: Pick<Env, 'after' | 'defer' | 'log' | 'loopIterationMs' | 'stages'>;
   /** Returns a connection id that is unique across all listeners of the process. */
   readonly nextConnectionId: () => number;
   readonly writer?: ReplyWriter;
@@ -90,7 +90,7 @@ export class RespServer {
     this.options = options;
     this.writer = options.writer ?? new ReplyWriter();
     this.scheduler = new FairScheduler(
-      (run) => options.env.defer(run),
+      (run, stage) => (stage === undefined ? options.env.defer(run) : options.env.stages.defer(run, stage)),
       undefined,
       queueMicrotask,
       () => options.env.loopIterationMs(),

@@ -8,6 +8,7 @@
  */
 
 import { JobScheduler } from './jobs/scheduler.js';
+import { LoopStages } from './loop-stages.js';
 import { MemoryTree } from './memory/tree.js';
 import type { Random } from './random.js';
 
@@ -51,14 +52,21 @@ export interface Env {
   diskReads?(): number;
   /** Divides the event loop's time between clients and background work. */
   readonly jobs: JobScheduler;
+  readonly stages: LoopStages;
   readonly memory: MemoryTree;
   readonly random: Random;
   readonly log: Log;
 }
 
-/** Completes an `Env` with a scheduler that runs on its clock, and with empty memory accounts. */
-export function withJobs(env: Omit<Env, 'jobs' | 'memory'>, loopBusyMs?: () => number): Env {
-  return Object.assign(env, { jobs: new JobScheduler(env, loopBusyMs), memory: new MemoryTree() });
+export type BareEnv = Omit<Env, 'jobs' | 'stages' | 'memory'>;
+
+/** Completes an `Env` with schedulers that run on its clock, and with empty memory accounts. */
+export function withJobs(env: BareEnv, loopBusyMs?: () => number): Env {
+  return Object.assign(env, {
+    jobs: new JobScheduler(env, loopBusyMs),
+    stages: new LoopStages(env),
+    memory: new MemoryTree(),
+  });
 }
 
 /** A structured logger. `fields` must be plain data, and must never contain secrets or stored values. */

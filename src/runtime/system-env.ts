@@ -6,7 +6,7 @@ import { randomFillSync } from 'node:crypto';
 import { uptime } from 'node:os';
 // `performance` is imported explicitly, because the global is resolved through a getter on every access.
 import { performance } from 'node:perf_hooks';
-import { type Env, type Log, withJobs } from './env.js';
+import { type BareEnv, type Env, type Log, withJobs } from './env.js';
 import type { Random } from './random.js';
 import { suspendAwareClock } from './suspend-aware-clock.js';
 
@@ -50,7 +50,7 @@ function monotonicMs(): number {
 }
 
 export function systemEnv(log: Log): Env {
-  const env: Omit<Env, 'jobs' | 'memory'> = {
+  const env: BareEnv = {
     monotonicMs,
     cachedMonotonicMs: () => (iterationStartMs === undefined ? monotonicMs() : lastReadMs + suspendedMs),
     wallMs: () => Date.now(),

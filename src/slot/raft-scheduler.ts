@@ -11,18 +11,20 @@
  * record is sent only once that record's batch is durable.
  *
  * New entries are proposed only when no batch is in flight or a batch has just completed. The writes that
- * arrive while the disk is busy thus become one entry per slot. All other records (votes, acks, entries on
+ * arrive while the disk is busy thus share entries. All other records (votes, acks, entries on
  * followers) go to the binlog immediately and share its next batch.
  *
  * A batch that needs no immediate sync counts as in flight only until it is written. It is synced after a
  * short delay, or with the next batch that needs a sync. Disk completions and peer messages are handled
- * immediately, because waiting for the next event loop iteration would cost more than the work itself.
+ * immediately, because waiting for the next event loop iteration would cost more than the work itself. Only a sole
+ * replica waits for the rest of the input, because it proposes before it applies (`runtime/loop-stages.ts`).
  *
  * Only slots with pending timers are checked on every tick. Quiesced slots, of which there may be a thousand,
  * are ticked when their next key is about to expire.
  */
 
 import { type Env, LOOP_BUDGET_MS, type Timer } from '../runtime/env.js';
+import { STAGE } from '../runtime/loop-stages.js';
 import type { Binlog } from '../storage/binlog/binlog.js';
 import { invariant } from '../util/assert.js';
 import { SaveBatch } from './async/save-batch.js';
@@ -78,7 +80,7 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   /** Set while the binlog has data that is written but not synced. */
   private syncTimer: Timer | undefined;
   private closed = false;
-  /** True inside `coalesce`, which runs a pass itself, so a slot that wakes does not need to schedule one. */
+  /** True inside `collectWakes`, which a pass follows, so a slot that wakes does not need to schedule one. */
   private isCoalescing = false;
   /**
    * True in a pass that starts the next batch before the last one is applied, so that the disk and the CPU work at the same
@@ -168,14 +170,8 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
    * one peer message) in a single pass. Their proposals follow in a later pass.
    */
   coalesce(run: () => void): void {
-    this.isCoalescing = true;
-    try {
-      run();
-    } finally {
-      this.isCoalescing = false;
-    }
-    if (this.woken.size > 0) this.runPass(false);
-    this.scheduleProposals();
+    this.collectWakes(run);
+    this.runWoken();
   }
 
   close(): void {
@@ -185,6 +181,20 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     this.woken.clear();
     this.runFirst = [];
     this.runLast = [];
+  }
+
+  private collectWakes(run: () => void): void {
+    this.isCoalescing = true;
+    try {
+      run();
+    } finally {
+      this.isCoalescing = false;
+    }
+  }
+
+  private runWoken(): void {
+    if (this.woken.size > 0) this.runPass(false);
+    this.scheduleProposals();
   }
 
   private onLoopStall(nowMs: number): void {
@@ -226,10 +236,10 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   private schedulePass(): void {
     if (this.scheduled) return;
     this.scheduled = true;
-    this.env.defer(() => {
+    this.env.stages.defer(() => {
       this.scheduled = false;
       this.runPass(true);
-    });
+    }, STAGE.raft);
   }
 
   /** Whether new entries may be proposed. */
@@ -363,18 +373,29 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     this.batchesInFlight--;
     if (this.closed) return;
     this.batchEnded = true;
-    this.isProposingFirst = this.hasSoleReplicaWaiting();
-    this.coalesce(() => {
+    this.collectWakes(() => {
       for (const callback of callbacks) callback();
       // Send the messages that waited for this batch before any new ones.
       this.flushMessages();
-      if (this.isProposingFirst) this.scheduleProposals();
     });
-    this.isProposingFirst = false;
+    const hasSoleReplica = [this.woken, this.waitingToPropose].some((slots) =>
+      someSlot(slots, (slot) => slot.isSoleReplica),
+    );
+    if (!hasSoleReplica) return this.runWoken();
+    this.scheduleProposals();
+    this.env.stages.defer(this.proposeFirst, STAGE.proposals);
+    this.schedulePass();
   }
 
-  private hasSoleReplicaWaiting(): boolean {
-    for (const slot of this.waitingToPropose) if (slot.isSoleReplica) return true;
-    return false;
-  }
+  private readonly proposeFirst = (): void => {
+    if (!someSlot(this.woken, (slot) => slot.wantsToPropose)) return;
+    this.isProposingFirst = true;
+    this.runPass(false);
+    this.isProposingFirst = false;
+  };
+}
+
+function someSlot<R>(slots: Iterable<Slot<R>>, test: (slot: Slot<R>) => boolean): boolean {
+  for (const slot of slots) if (test(slot)) return true;
+  return false;
 }

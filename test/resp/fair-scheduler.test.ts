@@ -7,6 +7,7 @@ import { Connection, type RequestHandler } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { OK } from '../../src/resp/reply.js';
+import { LoopStages, STAGE } from '../../src/runtime/loop-stages.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { FakeStream } from './fake-stream.js';
 
@@ -26,7 +27,12 @@ interface Clients {
 /** Creates ten clients that share a limit of `requestsMax` requests per iteration. */
 function clients(requestsMax = REQUESTS_PER_ITERATION): Clients {
   const deferred: (() => void)[] = [];
-  const scheduler = new FairScheduler((run) => void deferred.push(run), requestsMax);
+  const defer = (run: () => void) => void deferred.push(run);
+  const stages = new LoopStages({ defer });
+  const scheduler = new FairScheduler(
+    (run, stage) => (stage === undefined ? defer(run) : stages.defer(run, stage)),
+    requestsMax,
+  );
   const executed: number[] = new Array(CLIENTS).fill(0);
   const all = (): number => executed.reduce((sum, one) => sum + one, 0);
   const connections = executed.map((_, id) => {
@@ -74,12 +80,12 @@ test('the requests of all clients are executed, with a limit per iteration', () 
   );
 });
 
-test('clients with one request each share a single callback for their replies', () => {
+test('clients with one request each share the callbacks of one iteration', () => {
   const { connections, deferred, runIteration } = clients(1000);
   for (let round = 0; round < 20; round++) {
     for (const one of connections) one.received(requests(1));
     // The scheduler needs a few rounds to detect that many clients are active.
-    if (round > 15) assert.equal(deferred.length, 1);
+    if (round > 15) assert.equal(deferred.length, Object.keys(STAGE).length);
     runIteration();
   }
   for (const { bytesSent } of connections) assert.equal(bytesSent, 20 * '+OK\r\n'.length);

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type BatchedClient, ReplyBatcher } from '../../src/resp/reply-batcher.js';
+import { LoopStages, STAGE } from '../../src/runtime/loop-stages.js';
 
 /** `replyToAll` replies to each client once, and returns how many replies were sent immediately. */
 function createHarness(clients: number): {
@@ -26,7 +27,10 @@ function createHarness(clients: number): {
   const all = (): number => sent.reduce((sum, one) => sum + one, 0);
   const replyToAll = (): number => {
     const before = all();
-    for (const client of batchedClients) batcher.send(client);
+    for (const client of batchedClients) {
+      batcher.countInput(client);
+      batcher.send(client);
+    }
     return all() - before;
   };
   const endIteration = (): void => {
@@ -54,31 +58,34 @@ test('replies to three clients are always sent immediately', () => {
   }
 });
 
-test('many clients are served in stages: all requests run before the first reply is sent', () => {
+test('many clients are served in stages: writes reach Raft before reads run, and all of them before the first reply', () => {
   const deferred: (() => void)[] = [];
   const events: string[] = [];
-  const batcher = new ReplyBatcher((run) => void deferred.push(run));
+  const stages = new LoopStages({ defer: (run) => void deferred.push(run) });
+  const batcher = new ReplyBatcher((run, stage) => stages.defer(run, stage));
   const clients = Array.from(
     { length: 50 },
-    (): BatchedClient => ({
+    (_, at): BatchedClient => ({
       round: 0,
-      prepare: () => void events.push('hint'),
+      prepare() {
+        events.push('hint');
+        return at % 2 ? 'first' : undefined;
+      },
       process() {
-        events.push('request');
-        batcher.send(this);
+        events.push(at % 2 ? 'write' : 'read');
+        if (at % 2) stages.defer(() => events.push('raft'), STAGE.raft);
+        else batcher.send(this);
       },
       send: () => void events.push('reply'),
     }),
   );
-  while (!batcher.isBatching) for (const client of clients) batcher.send(client);
-  for (const run of deferred.splice(0)) run();
-  events.length = 0;
+  while (!batcher.isBatching) for (const client of clients) batcher.countInput(client);
   for (const client of clients) batcher.afterReads(client);
-  assert.deepEqual([events.length, deferred.length], [0, 1]);
-  deferred.pop()!();
+  assert.equal(events.length, 0);
+  for (const run of deferred.splice(0)) run();
   assert.deepEqual(
     events,
-    ['hint', 'request', 'reply'].flatMap((stage) => clients.map(() => stage)),
+    ['hint', 'hint', 'write', 'raft', 'read', 'reply'].flatMap((stage) => new Array(25).fill(stage)),
   );
   assert.equal(deferred.length, 0, 'the replies need no further iteration');
 });
@@ -97,7 +104,7 @@ test('a request that waits for its data does not delay those of other clients', 
       process: () => processed.push(at),
       send: assert.fail,
     });
-  await Promise.resolve();
+  await new Promise(setImmediate);
   assert.deepEqual(processed, [0, 2]);
   endLoad();
   await load;

@@ -39,6 +39,7 @@ function manualEnv(): Env & { nowMs: number; yields: number; readonly timers: Se
     wallMs: () => 0,
     loopIterationMs: () => 1000,
     jobs: systemEnv(silentLog).jobs,
+    stages: systemEnv(silentLog).stages,
     memory: new MemoryTree(),
     random: seededRandom(1),
     log: silentLog,

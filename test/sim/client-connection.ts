@@ -122,7 +122,9 @@ export class ClientConnection implements ByteStream {
       localAddress,
       limits,
       memory: new ClientMemory(proc),
-      scheduler: new FairScheduler((run) => proc.defer(run)),
+      scheduler: new FairScheduler((run, stage) =>
+        stage === undefined ? proc.defer(run) : proc.stages.defer(run, stage),
+      ),
     };
     this.server = new Connection(this, options, (connection) => this.options.open(connection));
   }

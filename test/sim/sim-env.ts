@@ -8,6 +8,7 @@
 
 import { type Env, LOOP_BUDGET_MS, type Log, type Timer } from '../../src/runtime/env.js';
 import { JobScheduler } from '../../src/runtime/jobs/scheduler.js';
+import { LoopStages } from '../../src/runtime/loop-stages.js';
 import { MemoryTree } from '../../src/runtime/memory/tree.js';
 import type { Random } from '../../src/runtime/random.js';
 import type { Owner, Scheduler } from './scheduler.js';
@@ -40,6 +41,7 @@ export class SimProcess implements Env, Owner {
   pendingEvents = 0;
   /** Code takes no virtual time, so every other process pretends that its event loop is saturated. */
   readonly jobs: JobScheduler = new JobScheduler(this, () => (this.originMs % 2) * this.monotonicMs());
+  readonly stages: LoopStages = new LoopStages(this);
   readonly memory = new MemoryTree();
   private readonly startUs: number;
   private readonly originMs: number;

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { withJobs } from '../../src/runtime/env.js';
 import type { SaveBatch } from '../../src/slot/async/save-batch.js';
 import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
 import type { Slot } from '../../src/slot/slot.js';
@@ -183,11 +184,11 @@ test('a deferred record is synced with other records in its batch, and otherwise
 test('slots that apply slowly run round-robin, one per loop iteration', () => {
   let iterationMs = 0;
   const deferred: (() => void)[] = [];
-  const env = {
+  const env = withJobs({
     ...new VirtualClock().env(1).env,
     loopIterationMs: () => iterationMs,
     defer: (run: () => void) => void deferred.push(run),
-  };
+  });
   const scheduler = new RaftScheduler<string>(
     env,
     new ManualBinlog(() => {}),

@@ -32,6 +32,7 @@ import type { Protocol } from '../../resp/encoder.js';
 import type { ReplyCallback } from '../../resp/handler.js';
 import { OK, type Reply } from '../../resp/reply.js';
 import type { Repeat } from '../../resp/reply-admission.js';
+import type { Timing } from '../../resp/reply-batcher.js';
 import { isLoopback } from '../../rpc/security/credentials.js';
 import type { TableSearch } from '../../search/service.js';
 import { tableLimitView } from '../limits/table-limit-view.js';
@@ -112,12 +113,13 @@ export class ClientSession implements Session, RequestHandler {
 
   // --- Request path ----------------------------------------------------------------------------------------
 
-  expect(argv: Args): Promise<void> | undefined {
+  expect(argv: Args): Timing {
     const table = this.context.currentTable;
     if (table === undefined || this.deps.isLoading || !this.authenticated || this.transaction.isOpen)
       return undefined;
     const request = resolveCommand(argv);
-    return request.kind === 'rejected' ? undefined : this.slots.expect(table, request);
+    if (request.kind === 'rejected') return undefined;
+    return isWrite(request.spec) ? 'first' : this.slots.expect(table, request);
   }
 
   execute(argv: Args, respondToClient: ReplyCallback): 'resume' | 'hold' {
