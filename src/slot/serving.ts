@@ -91,6 +91,7 @@ export class Serving<R> implements ApplyListener<R> {
     if (writes === undefined) return undefined;
     for (const { request } of writes) request.trace?.onApplying();
     return {
+      proposed: writes.map(({ request }) => request.body),
       beforeBody: (execution, bodyIndex) => {
         const write = writes[bodyIndex]!;
         execution.writer = write.request.session;

@@ -102,3 +102,20 @@ test('random bytes either decode or throw FormatError, even with a huge count', 
   const hugeCount = Buffer.from([0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]);
   assert.throws(() => decodeEntry(Buffer.concat([head, hugeCount])), FormatError);
 });
+
+test('the proposer of an entry applies the same bodies as every other replica', () => {
+  const extra = fc.constantFrom(
+    {},
+    { flags: 1 },
+    { users: [] },
+    { watched: [] },
+    { commands: [[Buffer.of(2, 1), Buffer.from('get')]] },
+  );
+  fc.assert(
+    fc.property(entry, extra, (plain, fields) => {
+      const bodies = plain.bodies.map((one, at) => (at === 0 ? { ...one, ...fields } : one));
+      const bytes = encodeEntry({ ...plain, bodies });
+      assert.deepEqual(decodeEntry(bytes, bodies), decodeEntry(bytes));
+    }),
+  );
+});

@@ -191,8 +191,10 @@ export class Applier<R> {
       const entry = this.current?.entry ?? this.nextEntry();
       if (entry === undefined || (isFirst && !this.deps.mayApply())) return;
       if (entry.kind === 'command' && !this.runCommands(entry)) return;
+      const execution = this.current?.execution;
       this.finishEntry(entry);
-      if (!this.isIdle && (wasInterrupted || this.deps.shouldYield())) return this.deps.wakeLast();
+      if (!this.isIdle && (wasInterrupted || execution?.endsIteration || this.deps.shouldYield()))
+        return this.deps.wakeLast();
     }
   }
 

@@ -18,11 +18,16 @@
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import { type Random, seededRandom } from '../../runtime/random.js';
 import { invariant } from '../../util/assert.js';
-import { pushAll } from '../../util/lists.js';
+import { pushAll, sumOf } from '../../util/lists.js';
 import { changesInterval, type EvictCommand, type InternalCommand } from '../model/internal-commands.js';
 import { SALVAGE_RECORD } from '../model/internal-records.js';
 import { fromKeyName, toKeyName } from '../model/key-encoding.js';
-import { argumentCountOf, type CommandEntry, decodeEntry } from '../model/log-entry.js';
+import {
+  argumentCountOf,
+  type CommandEntry,
+  decodeEntry,
+  ENTRY_ARGUMENTS_TARGET,
+} from '../model/log-entry.js';
 import { type LoopControl, StallAnnouncer } from '../model/long-running-commands.js';
 import { containsKey, formatInterval } from '../model/position.js';
 import { type CommandBatch, keysOfBody, type RequestBody } from '../model/request-body.js';
@@ -55,6 +60,8 @@ const EXPIRED_PER_ENTRY_MAX = 1000;
 
 /** Hooks that run only on the replica that proposed the entry. */
 export interface ExecutionHooks<R> {
+  /** The bodies from which the entry was encoded. */
+  readonly proposed?: readonly RequestBody[];
   /**
    * Runs immediately before the first command of each request body. It may throw `PageFault`, in which case
    * it is called again after the load.
@@ -138,7 +145,7 @@ export class EntryExecution<R> {
     private readonly keyspaceEventsEnabled = false,
   ) {
     this.stallAnnouncer = new StallAnnouncer(loopControl, stateMachine.weight);
-    this.entry = decodeEntry(data);
+    this.entry = decodeEntry(data, hooks?.proposed);
     this.replies = new Array(this.entry.bodies.length);
     this.generations = { index: index + state.ownership.generationOffset, allocated: 0 };
   }
@@ -167,6 +174,11 @@ export class EntryExecution<R> {
       this.progress.onFault(error.needs, this, this.currentWeight);
       return error.needs;
     }
+  }
+
+  /** True if enough clients wait for this entry that their replies should not wait for the next one. */
+  get endsIteration(): boolean {
+    return this.hooks !== undefined && sumOf(this.entry.bodies, argumentCountOf) >= ENTRY_ARGUMENTS_TARGET;
   }
 
   /** The number of arguments that a restart processes again. */
@@ -365,8 +377,7 @@ export class EntryExecution<R> {
   private get expiryLimit(): number {
     const { featureLevel, bodies } = this.entry;
     if (featureLevel < 2 || bodies.length === 0) return EXPIRED_PER_ENTRY_MAX;
-    const argumentCount = bodies.reduce((sum, body) => sum + argumentCountOf(body), 0);
-    return Math.min(argumentCount, EXPIRED_PER_ENTRY_MAX);
+    return Math.min(sumOf(bodies, argumentCountOf), EXPIRED_PER_ENTRY_MAX);
   }
 
   private applyBody(body: RequestBody): void {

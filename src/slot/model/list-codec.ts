@@ -30,4 +30,4 @@ export function decodeList<T>(input: ByteReader, decodeItem: (input: ByteReader)
  * Lists up to this length are allocated at their exact size. V8 would otherwise reserve space for 17 elements
  * on the first push.
  */
-const SHORT_LIST_LENGTH = 64;
+const SHORT_LIST_LENGTH = 256;

@@ -19,15 +19,22 @@
  * releases apply the entry identically.
  */
 
+import { invariant } from '../../util/assert.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import type { DigestStep } from './internal-commands.js';
 import { decodeArgv, decodeList, encodeArgv } from './list-codec.js';
 import { decodeReceipts, encodeReceipts, maxReceiptBytes, type Receipt } from './receipts.js';
 import type { RequestBody } from './request-body.js';
-import { bodyFromCommands, bodyToCommands } from './request-body-codec.js';
+import { bodyFromCommands, bodyToCommands, isEncodedVerbatim } from './request-body-codec.js';
 
 export const ENTRY_VERSION = 1;
 const ENTRY_VERSION_WITH_RECEIPTS = 2;
+
+/**
+ * No more commands are added to an entry once it has this many arguments, which take about two milliseconds to apply. Its
+ * clients can then send their next commands while later entries are being applied.
+ */
+export const ENTRY_ARGUMENTS_TARGET = 512;
 
 export interface CommandEntry {
   readonly featureLevel: number;
@@ -59,9 +66,9 @@ export function encodeEntry(entry: CommandEntry): Buffer {
 
 /**
  * Decodes an entry. The returned arguments alias `bytes`. Throws `FormatError` on any input that
- * `encodeEntry` cannot produce.
+ * `encodeEntry` cannot produce. The proposer may pass the bodies that it encoded, which saves decoding ordinary commands.
  */
-export function decodeEntry(bytes: Buffer): CommandEntry {
+export function decodeEntry(bytes: Buffer, proposed?: readonly RequestBody[]): CommandEntry {
   const input = new ByteReader(bytes);
   const version = input.u8();
   if (version !== ENTRY_VERSION && version !== ENTRY_VERSION_WITH_RECEIPTS)
@@ -70,6 +77,10 @@ export function decodeEntry(bytes: Buffer): CommandEntry {
   const timeMs = input.u64();
   const seedHigh = input.u32();
   const seedLow = input.u32();
+  if (version === ENTRY_VERSION && proposed?.every(isEncodedVerbatim)) {
+    invariant(input.varint() === proposed.length, 'log entry differs from its proposal');
+    return { featureLevel, timeMs, seedHigh, seedLow, bodies: proposed };
+  }
   const bodies = decodeList(input, decodeRequestBody);
   const receipts = version === ENTRY_VERSION ? undefined : decodeReceipts(input, bodies.length);
   input.end();

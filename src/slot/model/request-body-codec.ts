@@ -62,6 +62,15 @@ export function bodyFromCommands(kind: CommandBatch['kind'], encoded: readonly A
   };
 }
 
+/** Returns true if encoding and decoding the body would yield an equal one. */
+export function isEncodedVerbatim(body: RequestBody): boolean {
+  if (body.kind === 'step' || body.watched !== undefined) return false;
+  return (
+    bodyToCommands(body) === body.commands &&
+    !body.commands.some((argv) => isInternalCommand(argv) || hasPrefix(argv))
+  );
+}
+
 export function encodeCall({ argv, user, flags }: Call): Argv {
   if (flags !== undefined) return [Buffer.of(FLAGS_MARKER, flags), ...encodeCall({ argv, user })];
   if (user === undefined) return argv;

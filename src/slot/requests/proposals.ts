@@ -17,7 +17,13 @@
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import type { Raft } from '../../raft/raft.js';
 import type { InternalCommand } from '../model/internal-commands.js';
-import { argumentCountOf, ENTRY_HEADER_BYTES_MAX, encodeEntry, maxEncodedBytes } from '../model/log-entry.js';
+import {
+  argumentCountOf,
+  ENTRY_ARGUMENTS_TARGET,
+  ENTRY_HEADER_BYTES_MAX,
+  encodeEntry,
+  maxEncodedBytes,
+} from '../model/log-entry.js';
 import { maxReceiptBytes, RECEIPT_BYTES_MAX, type Receipt } from '../model/receipts.js';
 import { internalBatch, type RequestBody } from '../model/request-body.js';
 import type { ClockEntryProposer } from '../state/expiry/active-expiry.js';
@@ -29,13 +35,6 @@ import type { ServedSlot } from './served-slot.js';
 import { checkWatchedKeys } from './watch-check.js';
 import { WriteFences } from './write-fences.js';
 import { WriteThrottle } from './write-throttle.js';
-
-/**
- * No more commands are added to an entry once it has this many arguments. Its commands are acknowledged only
- * when the whole entry is applied, and that time depends more on arguments than on bytes. This many take
- * about 100 ms on a slow host.
- */
-const ENTRY_ARGUMENTS_TARGET = 4096;
 
 export class Proposals<R> implements ClockEntryProposer {
   readonly fences = new WriteFences();
