@@ -16,7 +16,7 @@ import { borrowRecordKey, toKeyName } from '../../src/slot/model/key-encoding.js
 import { PackedRecords } from '../../src/slot/state/buffer/packed-records.js';
 import { KeyFilter } from '../../src/slot/state/pool/key-filter.js';
 import { hashName } from '../../src/slot/state/pool/name-hash.js';
-import { borrowEncodedRecord, decodeCompactRecord } from '../../src/slot/state/record-codec.js';
+import { borrowStringHead, decodeCompactRecord } from '../../src/slot/state/record-codec.js';
 import { NOT_READY } from '../../src/storage/engine/engine.js';
 import { PackedBatch, Slabs } from '../../src/storage/engine/packed-batch.js';
 import { getNow } from '../../src/storage/engine/rows.js';
@@ -94,9 +94,10 @@ function apply({ argv }: Request): void {
     const name = toKeyName(argv[at]!);
     if (hasLookups && filter.mayContain(hashName(name))) read(name, true);
     else if (hasLookups) filter.add(hashName(name), Number.POSITIVE_INFINITY, true);
-    const record = borrowEncodedRecord({ kind: 'string', value: argv[at + 1]!, expireAtMs: undefined });
-    if (active.packed.find(name) === undefined) active.packed.add(name, rowOf(name), record);
-    else active.rewritten.set(name, Buffer.from(record));
+    const value = argv[at + 1]!;
+    const head = borrowStringHead(undefined);
+    if (active.packed.find(name) === undefined) active.packed.add(name, rowOf(name), value, head);
+    else active.rewritten.set(name, Buffer.concat([head, value]));
   }
 }
 

@@ -19,7 +19,6 @@ for (const isByRange of [false, true])
     NAMES.forEach(add);
     const snapshot = buffer.snapshot();
     add('later');
-    assert.throws(() => add('later'), /packed twice/);
     assert.ok(NAMES.every((name) => packed.copyValue(packed.find(name)!)?.toString() === name));
     assert.equal(packed.find('missing'), undefined);
 
@@ -48,3 +47,30 @@ for (const isByRange of [false, true])
     const names = [...NAMES.slice(0, 200), 'later'];
     assert.deepEqual((await engine.getMany(names.map(keyOf))).map(String), names);
   });
+
+test('a key that is packed twice is detected before a search or a checkpoint', () => {
+  for (const use of ['find', 'asBatch'] as const) {
+    const { packed } = new WriteBuffer(1).active;
+    for (const value of ['1', '2']) packed.add('key', recordKeyOfName(1, 'key', false), Buffer.from(value));
+    assert.throws(() => packed[use]('other'), /packed twice/);
+  }
+});
+
+test('a snapshot keeps its rows while later layers reuse memory', () => {
+  const buffer = new WriteBuffer(1);
+  const fill = (names: readonly string[], padding: string) => {
+    for (const name of names)
+      buffer.active.packed.add(name, recordKeyOfName(1, name, true), Buffer.from(name + padding));
+  };
+  fill(NAMES.slice(0, 100), '');
+  const { packed } = buffer.snapshot().layers()[0]!;
+  for (const padding of ['x', 'yyy']) {
+    fill(NAMES.slice(100, 1000), padding);
+    buffer.freeze();
+    buffer.thaw();
+  }
+  assert.deepEqual(
+    [...packed].map((address) => String(packed.copyValue(address))),
+    NAMES.slice(0, 100),
+  );
+});

@@ -65,3 +65,17 @@ test('a reservation shrinks the pool to a quarter, and fails beyond that', () =>
   query.release();
   assert.equal(slot.reportUsage(600_000), 600_000);
 });
+
+test("the engine's table indexes take up to half of the pool", () => {
+  const memory = new MemoryTree();
+  const slot = new SharedPool({ poolBytes: 640_000 }, memory).join(() => {});
+  for (const [indexBytes, poolBytes] of [
+    [0, 640_000],
+    [100_000, 540_000],
+    [900_000, 320_000],
+    [0, 640_000],
+  ]) {
+    memory.tableIndexes.set(indexBytes!);
+    assert.equal(slot.reportUsage(1_000_000), poolBytes);
+  }
+});

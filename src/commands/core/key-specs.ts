@@ -98,7 +98,12 @@ export class KeySpecs {
    */
   extract(args: Args): readonly Buffer[] {
     if (this.singleKeyIndex !== 0 && this.singleKeyIndex < args.length) return [args[this.singleKeyIndex]!];
-    return this.positions(args).map(({ at }) => args[at]!);
+    if (this.specs.length !== 1 || this.findPositions !== undefined)
+      return this.positions(args).map(({ at }) => args[at]!);
+    const { first, count, step } = locateKeys(this.specs[0]!, args);
+    const found = new Array<Buffer>(count);
+    for (let at = 0; at < count; at++) found[at] = args[first + at * step]!;
+    return found;
   }
 
   positions(args: Args): readonly KeyPosition[] {
@@ -113,25 +118,33 @@ export function positionsFromSpecs(specs: readonly KeySpec[], args: Args): reado
     : specs.flatMap((spec) => positionsFromSpec(spec, args));
 }
 
-function positionsFromSpec({ begin, find, flags }: KeySpec, args: Args): KeyPosition[] {
+function positionsFromSpec(spec: KeySpec, args: Args): KeyPosition[] {
+  const { first, count, step } = locateKeys(spec, args);
+  const positions: KeyPosition[] = [];
+  for (let at = 0; at < count; at++) positions.push({ at: first + at * step, flags: spec.flags });
+  return positions;
+}
+
+const NO_KEYS = { first: 0, count: 0, step: 1 };
+
+function locateKeys({ begin, find }: KeySpec, args: Args): typeof NO_KEYS {
   const start = findStart(begin, args);
-  if (start === undefined || find.type === 'unknown') return [];
+  if (start === undefined || find.type === 'unknown') return NO_KEYS;
   let first = start;
   let last: number;
   if (find.type === 'keynum') {
     const count = parseKeyCount(args[start + find.keynumidx]);
     first = start + find.firstkey;
     last = first + (count - 1) * find.keystep;
-    if (count === 0 || last >= args.length) return [];
+    if (count === 0 || last >= args.length) return NO_KEYS;
   } else if (find.lastkey >= 0) {
     last = first + find.lastkey;
   } else {
     const remaining = args.length - first;
     last = first + (find.limit > 1 ? Math.floor(remaining / find.limit) : remaining) + find.lastkey;
   }
-  const positions: KeyPosition[] = [];
-  for (let at = first; at <= last && at < args.length; at += find.keystep) positions.push({ at, flags });
-  return positions;
+  const count = 1 + Math.floor((Math.min(last, args.length - 1) - first) / find.keystep);
+  return { first, count: Math.max(0, count), step: find.keystep };
 }
 
 function findStart(begin: KeySpec['begin'], args: Args): number | undefined {

@@ -50,7 +50,7 @@ export interface CheckpointSettings {
   readonly checkpointBytesMax: number;
   /** A slot stalls while it has this many dirty bytes, including pages, that are not frozen yet. */
   readonly slotDirtyBytesMax: number;
-  /** A round starts immediately once the node has this many dirty bytes, or about a third of `dirtyBytesMax`. */
+  /** A round starts immediately once the node has this many dirty bytes, or about a quarter of `dirtyBytesMax`. */
   readonly dirtyBytesTarget: number;
   /** All slots stall while the node has this many dirty bytes. */
   readonly dirtyBytesMax: number;

@@ -13,8 +13,9 @@ import type { Engine } from '../../storage/engine/engine.js';
 export const CHECKPOINT_DUE_FILL = 0.5;
 const THROTTLED_FILL = 0.7;
 const STOPPED_FILL = 0.95;
-/** The node's dirty data includes the checkpoint in progress, so two checkpoints must fit below the throttled fill. */
-export const NODE_CHECKPOINT_DUE_FILL = THROTTLED_FILL / 2;
+/** The node's dirty data includes the checkpoint in progress. Writes slow down if that takes twice as long as filling it did. */
+export const NODE_CHECKPOINT_DUE_FILL = THROTTLED_FILL / 3;
+
 /** The engine's backlog only slows writes down. They stop if it also delays checkpoints. */
 const ENGINE_PRESSURE_MAX = 0.98;
 /**

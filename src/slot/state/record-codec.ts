@@ -17,7 +17,6 @@ import {
   ByteReader,
   ByteWriter,
   FormatError,
-  Slicer,
   toLatin1From,
   writeLatin1,
 } from '../../util/bytes.js';
@@ -54,17 +53,15 @@ export interface StateMeta {
   readonly configuration: Configuration;
 }
 
-const scratch = new Slicer(Buffer.allocUnsafeSlow(16 * 1024));
+const STRING_HEAD = Buffer.from([VERSION, STRING, 0]);
+const EXPIRING_STRING_HEAD = Buffer.concat([Buffer.from([VERSION, STRING, 1]), Buffer.alloc(8)]);
 
-function borrowBytes(length: number): Buffer {
-  return length <= scratch.bytes.length ? scratch.slice(0, length) : allocateShortLived(length);
-}
-
-/** Like `encodeRecord`, but for a short string without an allocation. The result is valid until the next call. */
-export function borrowEncodedRecord(record: KeyRecord): Buffer {
-  return record.kind === 'string' && Buffer.isBuffer(record.value)
-    ? encodeText(record.value, record.expireAtMs, borrowBytes)
-    : encodeRecord(record);
+/** Returns the bytes that precede the value in a string's record. They are valid until the next call. */
+export function borrowStringHead(expireAtMs: number | undefined): Buffer {
+  if (expireAtMs === undefined) return STRING_HEAD;
+  EXPIRING_STRING_HEAD.writeUInt32BE(Math.floor(expireAtMs / 4294967296), 3);
+  EXPIRING_STRING_HEAD.writeUInt32BE(expireAtMs % 4294967296, 7);
+  return EXPIRING_STRING_HEAD;
 }
 
 export function encodeRecord(record: CompactRecord): Buffer {
@@ -88,20 +85,11 @@ export function encodeRecord(record: CompactRecord): Buffer {
   return out.finish();
 }
 
-function encodeText(
-  text: string | Buffer,
-  expireAtMs: number | undefined,
-  allocate = allocateShortLived,
-): Buffer {
-  const headerBytes = expireAtMs === undefined ? 3 : 11;
-  const out = allocate(headerBytes + text.length);
-  out[0] = VERSION;
-  out[1] = STRING;
-  out[2] = expireAtMs === undefined ? 0 : 1;
-  if (expireAtMs !== undefined) {
-    out.writeUInt32BE(Math.floor(expireAtMs / 4294967296), 3);
-    out.writeUInt32BE(expireAtMs % 4294967296, 7);
-  }
+function encodeText(text: string | Buffer, expireAtMs: number | undefined): Buffer {
+  const head = borrowStringHead(expireAtMs);
+  const headerBytes = head.length;
+  const out = allocateShortLived(headerBytes + text.length);
+  for (let at = 0; at < headerBytes; at++) out[at] = head[at]!;
   if (typeof text === 'string') writeLatin1(text, out, headerBytes);
   else out.set(text, headerBytes);
   return out;

@@ -59,8 +59,9 @@ import {
 } from './pool/resident.js';
 import type { InlinePageLoader } from './pool/restarts.js';
 import {
-  borrowEncodedRecord,
+  borrowStringHead,
   decodeCompactRecord,
+  encodeRecord,
   isStringHead,
   withoutStringValue,
 } from './record-codec.js';
@@ -323,7 +324,10 @@ export class SlotState {
       const uncached = order.createRecord(name, record, previous);
       const key = borrowRecordKey(this.stateId, name, order.isByRange);
       setHashes(uncached, key);
-      buffer.active.packed.add(name, key, record && borrowEncodedRecord(record));
+      const { packed } = buffer.active;
+      if (record?.kind === 'string' && Buffer.isBuffer(record.value))
+        packed.add(name, key, record.value, borrowStringHead(record.expireAtMs));
+      else packed.add(name, key, record && encodeRecord(record));
       cachedRecords.onBypassed(uncached, previous);
       return uncached;
     }

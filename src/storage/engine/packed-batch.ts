@@ -19,6 +19,8 @@ export const ADDRESS_SCALE = SLAB_BYTES_MAX;
 const FREE_SLABS_MAX = 64;
 export const ROW_HEADER_BYTES = 8;
 const DELETED = -1;
+const PREFETCHED_ROWS = 32;
+const CACHE_LINE_BYTES = 64;
 const NO_ROWS = new Slab(Buffer.alloc(0));
 
 /**
@@ -72,6 +74,16 @@ export class Slabs {
     const slab = this.reserve(packedBytes(key, value));
     const at = this.used;
     this.used = packRow(key, value, slab, at);
+    return at;
+  }
+
+  /** Like `addRow`, for a value that consists of a few bytes and the rest. */
+  addJoined(key: Uint8Array, prefix: Uint8Array, rest: Uint8Array): number {
+    const at = this.addGap(key, prefix.length + rest.length);
+    const { bytes } = this.all[this.all.length - 1]!;
+    const start = at + ROW_HEADER_BYTES + key.length;
+    for (let byte = 0; byte < prefix.length; byte++) bytes[start + byte] = prefix[byte]!;
+    bytes.set(rest, start + prefix.length);
     return at;
   }
 
@@ -200,6 +212,8 @@ class RowCursor implements Iterator<EngineWrite> {
   private end = 0;
   /** The number of slabs, or else of addresses, that have been reached. */
   private reached = 0;
+  /** Keeps the compiler from removing the reads of `prefetch`. */
+  prefetched = 0;
 
   constructor(
     private readonly slabs: readonly Slab[],
@@ -211,6 +225,7 @@ class RowCursor implements Iterator<EngineWrite> {
     const { slabs, order } = this;
     if (order !== undefined) {
       if (this.reached === order.length) return false;
+      if (this.reached % PREFETCHED_ROWS === 0) this.prefetch(order);
       const address = order[this.reached++]!;
       const number = Math.floor(address / ADDRESS_SCALE);
       this.slab = slabs[number]!;
@@ -224,6 +239,19 @@ class RowCursor implements Iterator<EngineWrite> {
     this.at = this.end;
     this.end += rowBytesAt(this.slab, this.at);
     return true;
+  }
+
+  /** Brings the start of the next rows into the CPU's cache. In a short loop, the misses overlap. */
+  private prefetch(order: Float64Array): void {
+    let sum = 0;
+    for (let row = this.reached, end = Math.min(order.length, row + PREFETCHED_ROWS); row < end; row++) {
+      const number = Math.floor(order[row]! / ADDRESS_SCALE);
+      const { bytes } = this.slabs[number]!;
+      const at = (order[row]! - number * ADDRESS_SCALE) | 0;
+      if (at + 2 * CACHE_LINE_BYTES < bytes.length)
+        sum ^= bytes[at]! ^ bytes[at + CACHE_LINE_BYTES]! ^ bytes[at + 2 * CACHE_LINE_BYTES]!;
+    }
+    this.prefetched = sum;
   }
 
   next(): IteratorResult<EngineWrite> {

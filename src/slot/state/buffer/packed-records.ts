@@ -13,7 +13,6 @@ import {
   keyAt,
   keyBytesAt,
   PackedBatch,
-  packedBytes,
   ROW_HEADER_BYTES,
   Slabs,
   valueAt,
@@ -21,19 +20,23 @@ import {
 import { invariant } from '../../../util/assert.js';
 import type { Slab } from '../../../util/slab.js';
 import { SortedSet } from '../../../util/sorted-set.js';
+import { SpareMemory } from '../../../util/spare-memory.js';
 import { nameOfRecordKey, rankOfRecordKey } from '../../model/key-encoding.js';
 import { hashName } from '../pool/name-hash.js';
 import type { RowKind, RowTable } from './row-kinds.js';
 
 const ROW_OVERHEAD_BYTES = 32;
-/** During a checkpoint, a row is also in the storage thread's batch, and in a block of the value log. */
-const COPIES = 3;
+/** During a checkpoint, a row is also in the storage thread's batch, and in a compressed block of the value log. */
+const COPIES = 2.5;
+/** It also takes this much to be indexed and sorted, and for its pointer. */
+const CHECKPOINT_OVERHEAD_BYTES = 128;
 /** Sorting this many rows takes about ten milliseconds. */
 const SORT_STEP_ROWS = 16_384;
-const NO_CELLS = new Int32Array(0);
-const CELLS_MIN = 16;
-/** One unused hash table of each size. It has been promoted, so V8 would be slow to free it. */
-const spareCells = new Map<number, typeof NO_CELLS>();
+const UNINDEXED_ROWS_MAX = 1024;
+const NO_CELLS: Int32Array = new Int32Array(0);
+const NO_ADDRESSES: Float64Array = new Float64Array(0);
+const ARRAY_BYTES_MIN = 128;
+const spareMemory = new SpareMemory(6 * 1024 * 1024);
 
 /** The encoded rows of a table, which it shares with its snapshots. */
 class Arena implements RowKind<number> {
@@ -82,43 +85,45 @@ class Arena implements RowKind<number> {
 
 export class PackedRecords implements RowTable<number> {
   kind = new Arena();
-  /** In the order of writing. */
-  private addresses: number[] = [];
+  /** In the order of writing. Like the arena, it is shared with snapshots. */
+  private addresses = NO_ADDRESSES;
   /** A hash table with linear probing, at most half full. A cell is a name's hash and its place in `addresses` plus one. */
   private cells = NO_CELLS;
+  /** The hashes of the last rows, which are not in `cells` yet. */
+  private unindexed: number[] = [];
   /** Has the first `sortedCount` rows. */
   private sorted = new SortedSet(this.kind);
   private sortedCount = 0;
   /** Set in a copy. */
   private original: PackedRecords | undefined;
   bytes = 0;
-
-  get size(): number {
-    return this.addresses.length;
-  }
+  size = 0;
 
   /**
    * Adds a row, or a deletion if `value` is undefined. It may replace only a deletion, which happens because a rebuilt
-   * key filter omits deleted keys.
+   * key filter omits deleted keys. A `prefix` becomes the start of the value.
    */
-  add(name: string, key: Buffer, value: Buffer | undefined): void {
-    const { addresses, kind } = this;
-    if (4 * addresses.length >= this.cells.length) this.grow();
-    const hash = hashName(name);
-    const cell = this.cellOf(name, hash);
-    const replaced = this.addressIn(cell);
-    invariant(replaced === undefined || kind.isDeleted(replaced), 'a key was packed twice into one layer');
-    const offset = kind.slabs.addRow(key, value);
-    this.bytes += ROW_OVERHEAD_BYTES + COPIES * packedBytes(key, value);
-    this.cells[cell] = hash;
-    this.cells[cell + 1] = addresses.push((kind.slabs.all.length - 1) * ADDRESS_SCALE + offset);
+  add(name: string, key: Buffer, value: Buffer | undefined, prefix?: Buffer): void {
+    const { slabs } = this.kind;
+    const offset = prefix && value ? slabs.addJoined(key, prefix, value) : slabs.addRow(key, value);
+    this.bytes += CHECKPOINT_OVERHEAD_BYTES + Math.ceil(COPIES * (slabs.used - offset));
+    if (this.size === this.addresses.length) this.growAddresses();
+    this.addresses[this.size++] = (slabs.all.length - 1) * ADDRESS_SCALE + offset;
+    if (this.unindexed.push(hashName(name)) === UNINDEXED_ROWS_MAX) this.index();
   }
 
   /** Returns the address of the key's row. */
   find(name: string): number | undefined {
     invariant(this.original === undefined, 'a copy of the packed records was searched by name');
-    invariant(this.size === 0 || this.cells !== NO_CELLS, 'packed records were searched after their release');
-    return this.size === 0 ? undefined : this.addressIn(this.cellOf(name, hashName(name)));
+    if (this.size === 0) return undefined;
+    this.index();
+    const { cells } = this;
+    invariant(cells !== NO_CELLS, 'packed records were searched after their release');
+    const hash = hashName(name);
+    for (let cell = firstCell(cells, hash); cells[cell + 1] !== 0; cell = nextCell(cells, cell))
+      if (cells[cell] === hash && nameOfRecordKey(this.kind.key(0, this.addressIn(cell))) === name)
+        return this.addressIn(cell);
+    return undefined;
   }
 
   /** Returns a copy of the row's value, which outlives the table. */
@@ -128,9 +133,14 @@ export class PackedRecords implements RowTable<number> {
 
   /** Called when the layer has left the write buffer. The table must not be read afterward. */
   release(): void {
-    if (!this.kind.isShared) this.kind.slabs.release();
-    spareCells.set(this.cells.length, this.cells);
+    if (!this.kind.isShared) {
+      this.kind.slabs.release();
+      spareMemory.release(this.addresses.buffer);
+      this.addresses = NO_ADDRESSES;
+    }
+    spareMemory.release(this.cells.buffer);
     this.cells = NO_CELLS;
+    this.unindexed = [];
   }
 
   /** Sorts some of the rows, and returns true if `seek` has none left to sort. */
@@ -152,10 +162,11 @@ export class PackedRecords implements RowTable<number> {
   }
 
   [Symbol.iterator](): Iterator<number> {
-    return this.addresses.values();
+    return this.addresses.subarray(0, this.size).values();
   }
 
   asBatch(): PackedBatch {
+    this.index();
     return new PackedBatch(this.kind.slabs.contents());
   }
 
@@ -163,37 +174,52 @@ export class PackedRecords implements RowTable<number> {
     this.original = other;
     this.kind = other.kind;
     this.kind.isShared = true;
-    this.addresses = other.addresses.slice();
+    this.addresses = other.addresses;
+    this.size = other.size;
     this.sorted = new SortedSet(this.kind);
     this.sorted.copyFrom(other.sorted);
     this.sortedCount = other.sortedCount;
   }
 
-  /** Returns the index of the name's cell, or else of the empty one that it would get. */
-  private cellOf(name: string, hash: number): number {
+  /** Adds the latest rows to the hash table. In a short loop, their CPU cache misses overlap. */
+  private index(): void {
+    const { addresses, unindexed, kind } = this;
+    if (unindexed.length === 0) return;
+    while (4 * this.size > this.cells.length) this.growCells();
     const { cells } = this;
-    for (let cell = (hash << 1) & (cells.length - 1); ; cell = (cell + 2) & (cells.length - 1)) {
-      if (cells[cell + 1] === 0) return cell;
-      if (cells[cell] === hash && nameOfRecordKey(this.kind.key(0, this.addressIn(cell)!)) === name)
-        return cell;
+    let place = this.size - unindexed.length;
+    for (const hash of unindexed) {
+      let cell = firstCell(cells, hash);
+      for (; cells[cell + 1] !== 0; cell = nextCell(cells, cell)) {
+        if (cells[cell] !== hash || kind.compare(this.addressIn(cell), addresses[place]!) !== 0) continue;
+        invariant(kind.isDeleted(this.addressIn(cell)), 'a key was packed twice into one layer');
+        break;
+      }
+      cells[cell] = hash;
+      cells[cell + 1] = ++place;
     }
+    this.unindexed = [];
   }
 
-  private addressIn(cell: number): number | undefined {
-    const place = this.cells[cell + 1]!;
-    return place === 0 ? undefined : this.addresses[place - 1];
+  private addressIn(cell: number): number {
+    return this.addresses[this.cells[cell + 1]! - 1]!;
   }
 
-  private grow(): void {
+  private growAddresses(): void {
+    const old = this.addresses;
+    this.addresses = new Float64Array(takeLarger(old));
+    this.addresses.set(old);
+    if (!this.kind.isShared) spareMemory.release(old.buffer);
+  }
+
+  private growCells(): void {
     const old = this.cells;
-    const length = Math.max(2 * CELLS_MIN, 2 * old.length);
-    const cells = spareCells.get(length)?.fill(0) ?? new Int32Array(length);
-    spareCells.delete(length);
-    spareCells.set(old.length, old);
+    const cells = new Int32Array(takeLarger(old)).fill(0);
+    spareMemory.release(old.buffer);
     for (let from = 0; from < old.length; from += 2) {
       if (old[from + 1] === 0) continue;
-      let cell = (old[from]! << 1) & (cells.length - 1);
-      while (cells[cell + 1] !== 0) cell = (cell + 2) & (cells.length - 1);
+      let cell = firstCell(cells, old[from]!);
+      while (cells[cell + 1] !== 0) cell = nextCell(cells, cell);
       cells[cell] = old[from]!;
       cells[cell + 1] = old[from + 1]!;
     }
@@ -203,4 +229,16 @@ export class PackedRecords implements RowTable<number> {
 
 function offsetOf(address: number): number {
   return address % ADDRESS_SCALE;
+}
+
+function firstCell(cells: Int32Array, hash: number): number {
+  return (hash << 1) & (cells.length - 1);
+}
+
+function nextCell(cells: Int32Array, cell: number): number {
+  return (cell + 2) & (cells.length - 1);
+}
+
+function takeLarger({ byteLength }: ArrayBufferView): ArrayBufferLike {
+  return spareMemory.take(Math.max(ARRAY_BYTES_MIN, 2 * byteLength));
 }

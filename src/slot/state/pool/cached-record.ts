@@ -217,7 +217,7 @@ export function bufferBytes(record: CompactRecord | undefined): number {
     : 0;
 }
 
-/** V8 lets the heap grow by 40% between garbage collections, so a byte on the heap costs about this much. */
+/** With garbage and fragmentation, a byte on the heap costs about this much. */
 function textBytes({ length }: string): number {
   return length + ((3 * length) >> 3);
 }

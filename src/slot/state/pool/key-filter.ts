@@ -13,9 +13,12 @@ const BLOCK_BYTES = 4 * BLOCK_WORDS;
 const BITS_PER_KEY = 20;
 /** A stage that has no room for a successor is filled further, to about 1% of false positives. */
 const BITS_PER_KEY_MIN = 10;
-const FIRST_STAGE_BYTES = 32 * 1024;
+/** Each stage costs a cache miss, so the first one takes this share of the limit, within these bounds. */
+const FIRST_STAGE = { share: 1 / 13, bytesMin: 32 * 1024, bytesMax: 2 * 1024 * 1024 };
 const GROWTH = 3;
 const RULED_OUT_CELLS = 4096;
+const scratchBits = new Int32Array(RULED_OUT_CELLS);
+const scratchMatches = new Int32Array(RULED_OUT_CELLS);
 
 export class KeyFilter {
   private readonly stages: Int32Array[] = [];
@@ -69,16 +72,16 @@ export class KeyFilter {
 
   /** Prepares the next lookups of these keys. In one short loop for each stage, their CPU cache misses overlap. */
   ruleOut(hashes: Int32Array): void {
-    if (this.stages.length < 2) return;
-    const bits = new Int32Array(hashes.length);
-    for (let at = 0; at < hashes.length; at++) bits[at] = mix(hashes[at]!);
-    const matches = new Int32Array(hashes.length);
-    for (const stage of this.stages)
-      for (let at = 0; at < hashes.length; at++)
-        matches[at]! |= hasBits(stage, blockOf(stage, hashes[at]!), bits[at]!);
+    if (this.bytes <= FIRST_STAGE.bytesMin) return;
     this.ruledOut ??= new Int32Array(RULED_OUT_CELLS);
-    for (let at = 0; at < hashes.length; at++)
-      if (matches[at] === 0) this.ruledOut[hashes[at]! & (RULED_OUT_CELLS - 1)] = hashes[at]!;
+    const count = Math.min(hashes.length, RULED_OUT_CELLS);
+    for (let at = 0; at < count; at++) scratchBits[at] = mix(hashes[at]!);
+    scratchMatches.fill(0, 0, count);
+    for (const stage of this.stages)
+      for (let at = 0; at < count; at++)
+        scratchMatches[at]! |= hasBits(stage, blockOf(stage, hashes[at]!), scratchBits[at]!);
+    for (let at = 0; at < count; at++)
+      if (scratchMatches[at] === 0) this.ruledOut[hashes[at]! & (RULED_OUT_CELLS - 1)] = hashes[at]!;
   }
 
   private isRuledOut(hash: number): boolean {
@@ -87,7 +90,13 @@ export class KeyFilter {
 
   private grow(bytesMax: number): boolean {
     const lastBytes = this.stages.at(-1)?.byteLength ?? 0;
-    const bytes = Math.min(Math.max(FIRST_STAGE_BYTES, GROWTH * lastBytes), bytesMax - this.bytes);
+    const shareBytes = Number.isFinite(bytesMax)
+      ? Math.min(FIRST_STAGE.bytesMax, FIRST_STAGE.share * bytesMax)
+      : 0;
+    const bytes = Math.min(
+      Math.max(FIRST_STAGE.bytesMin, shareBytes, GROWTH * lastBytes),
+      bytesMax - this.bytes,
+    );
     if (bytes < Math.max(BLOCK_BYTES, lastBytes / 2)) {
       if (this.isOverfilled || lastBytes === 0) return false;
       this.isOverfilled = true;

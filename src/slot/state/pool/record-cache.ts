@@ -29,6 +29,8 @@ const TRANSIENT_GROUP = 64;
 /** Adding more keys to the filter at once would block the event loop for too long. */
 const HANDED_OVER_KEYS_MAX = 2_000_000;
 
+const scratch = new Int32Array(1024);
+
 export class RecordCache {
   policy = ADMIT_ALL;
   private records = new NameTable<CachedRecord>();
@@ -86,7 +88,8 @@ export class RecordCache {
   withoutAbsent(keys: readonly Buffer[]): readonly Buffer[] {
     const { filter, records } = this;
     if (filter === undefined) return keys;
-    const hashes = new Int32Array(keys.length);
+    const hashes =
+      keys.length <= scratch.length ? scratch.subarray(0, keys.length) : new Int32Array(keys.length);
     for (let at = 0; at < keys.length; at++) hashes[at] = hashKey(keys[at]!);
     filter.ruleOut(hashes);
     records.prefetch(hashes);

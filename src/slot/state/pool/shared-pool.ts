@@ -100,7 +100,7 @@ export class SharedPool implements Cache {
   /** Called when a key enters the pool. Returns true if it should stay there after it has been used. */
   admits(name: string): boolean {
     return (
-      this.heldBytes < FULL_RATIO * this.bytesMax ||
+      this.heldBytes < FULL_RATIO * this.memory.pool.limitBytes ||
       this.doorkeeper.isRepeatedMiss(name, this.settings.poolBytes)
     );
   }
