@@ -16,7 +16,7 @@ if (process.argv[2] !== 'start' && !process.env.UV_THREADPOOL_SIZE) process.env.
 // By default, V8 lets the heap grow up to fourfold between collections and does not shrink it. It may also allocate
 // objects directly in the old generation (pretenuring), where only a full collection frees them. See docs/internals/decisions.md,
 // "Event loop and memory". These flags must be set before the application is loaded.
-const V8_FLAGS = ['--heap-growing-percent=40', '--no-allocation-site-pretenuring'];
+const V8_FLAGS = ['--heap-growing-percent=20', '--no-allocation-site-pretenuring'];
 // Changing a flag invalidates the precompiled code of Node.js' own modules, so the large ones are loaded first.
 for (const name of ['child_process', 'crypto', 'dns', 'http2', 'zlib']) require(`node:${name}`);
 import('node:v8').then(({ setFlagsFromString }) => {

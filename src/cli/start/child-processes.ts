@@ -70,7 +70,7 @@ const SEMI_SPACE_MIB_MAX = 8;
  * Initial size of V8's old generation. Below this size V8 runs no full garbage collection, which would take
  * CPU from all processes.
  */
-const OLD_SPACE_MIB = 128;
+const OLD_SPACE_MIB = 96;
 
 const MIB = 1 << 20;
 /** Minimum heap limit, regardless of the number of processes. An idle node must fit in it. */

@@ -12,8 +12,8 @@ const MIB = 1 << 20;
  */
 const FIXED_BYTES = 192 * MIB;
 /**
- * Resident bytes per byte of buffer pool. Dirty data adds half the pool's size, V8 lets both grow by 40%
- * between garbage collections, and LevelDB's memtables and open table files use up to three quarters of the
+ * Resident bytes per byte of buffer pool. Dirty data adds half the pool's size, garbage and fragmentation add
+ * up to 40% to both, and LevelDB's memtables and open table files use up to three quarters of the
  * pool's size. The remainder is for requests and replies.
  */
 const BYTES_PER_POOL_BYTE = 4;
