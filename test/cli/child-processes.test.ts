@@ -21,7 +21,7 @@ test('V8 flags set by the operator are not overridden', () => {
   const [helpers, young, old] = [
     '--v8-pool-size=1',
     '--max-semi-space-size=8',
-    '--initial-old-space-size=128',
+    '--initial-old-space-size=96',
   ];
   assert.deepEqual(v8Flags(2, 3, ''), [helpers, young, old]);
   assert.deepEqual(v8Flags(2, 3, '--v8-pool-size=4 --trace-warnings'), [young, old]);

@@ -76,7 +76,7 @@ test('the nodes of `talus start` divide the memory and the heap', () => {
     v8Flags(2, 4, given, { totalBytes: mib * MIB, heapBytes: Math.min(mib / 2, 4096) * MIB }).slice(2);
   assert.deepEqual(heapFlags(2048), ['--initial-old-space-size=64', '--max-old-space-size=512']);
   assert.deepEqual(heapFlags(2048, '--max-old-space-size=900'), ['--initial-old-space-size=64']);
-  assert.deepEqual(heapFlags(32_768), ['--initial-old-space-size=128']);
+  assert.deepEqual(heapFlags(32_768), ['--initial-old-space-size=96']);
 });
 
 test('an account never undercuts a setting', () => {

@@ -16,7 +16,9 @@ test('a node that shuts down hands no slot to the node that has just restarted',
     await pass(3000);
     sim.bootIfDown(restarted!);
     await pass(3000);
-    for (const slot of other!.node!.replicas.all) slot.transferLeadershipTo(stopping!.node!.nodeId);
+    // This scenario's leases lapse between heartbeats, so the restarted node may have won an election.
+    for (const machine of [restarted, other])
+      for (const slot of machine!.node!.replicas.all) slot.transferLeadershipTo(stopping!.node!.nodeId);
     await pass(1000);
     assert.deepEqual(sim.machines.map(ledBy), [0, 12, 0]);
     void stopping!.node!.transferLeaderships(2000);
