@@ -19,7 +19,7 @@ test("the indexes of tables get a quarter of the pool size or a sixteenth of the
   assert.equal(totalMib(384, 1024), 96);
   assert.equal(totalMib(16, 3072), 192);
   assert.equal(totalMib(16, 256), 16);
-  assert.equal(tableLimits(1024 * 1024 * MIB, 4096 * 1024 * MIB).openFilesMax, 128);
+  assert.equal(tableLimits(1024 * 1024 * MIB, 4096 * 1024 * MIB).openFilesMax, 80);
 });
 
 test('the memtable size follows the pool size, within limits', () => {
