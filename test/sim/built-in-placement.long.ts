@@ -70,16 +70,23 @@ test('metadata survives when machines are lost and replaced one at a time', asyn
     const { nodeId } = machine;
     sim.stopMachine(machine, 'drop');
     await sim.wait('another manager', ELECTED_MS_MAX, isLed);
+    // PM may stop waiting for reports before the nodes have noticed that their connections are dead.
+    const survivors = sim.machines.slice(sim.machines.indexOf(machine) + 1);
+    await sim.wait('the reports', ELECTED_MS_MAX, () =>
+      survivors.every((one) => sim.builtInPm!.pm?.manager.nodeRegistry.hasReportedInSession(one.nodeId)),
+    );
     const name = `made-without-${nodeId}`;
     await sim.scheduler.settle(manager().createTable({ name, mode: 'quorum', slots: 1 }), 10_000_000, name);
     created.push(name);
     const replaced = manager().nodeChanges.replace(`id:${nodeId}`, '');
     await sim.scheduler.settle(replaced, 10_000_000, 'the node replacement');
-    const isReplaced = (): boolean => {
-      const voters = manager().nodeRegistry.votersOf(metadataGroup(sim)) ?? [];
+    const isReplacedIn = (groupId: number): boolean => {
+      const voters = manager().nodeRegistry.votersOf(groupId) ?? [];
       return voters.length > 0 && voters.every((voter) => voter.nodeId !== nodeId);
     };
-    await sim.wait('the metadata to be copied', ELECTED_MS_MAX, isReplaced);
+    await sim.wait('all replicas to be copied', ELECTED_MS_MAX, () =>
+      [metadataGroup(sim), ...sim.groupIds()].every(isReplacedIn),
+    );
   }
   const names = manager()
     .state()
