@@ -1,6 +1,6 @@
 /**
- * Orders the work that follows the input of an event loop iteration, so that the disk and the storage thread get theirs
- * as early as possible, and its results are needed as late as possible.
+ * Orders the work of an event loop iteration after its input has been read. Log writes and prefetches start first, so
+ * that they overlap with applying entries.
  *
  * Each stage is a deferred callback of its own, so the promises that one resolves take effect before the next.
  */

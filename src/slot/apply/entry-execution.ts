@@ -176,7 +176,7 @@ export class EntryExecution<R> {
     }
   }
 
-  /** True if enough clients wait for this entry that their replies should not wait for the next one. */
+  /** True for a full entry that this replica proposed. Its replies are sent before the next entry is applied. */
   get endsIteration(): boolean {
     return this.hooks !== undefined && sumOf(this.entry.bodies, argumentCountOf) >= ENTRY_ARGUMENTS_TARGET;
   }
