@@ -29,6 +29,9 @@ const EXPANSION_MAX = 22;
 
 /** The latest input position for each hash of four bytes. */
 const positions = new Uint16Array(1 << HASH_BITS);
+const RECENT_MATCHES = 8;
+/** A position in each of the latest matches. It is their second byte, because the first may have matched by chance. */
+const recentMatches = new Int32Array(RECENT_MATCHES);
 /** Holds a fragment, followed by its output. V8 omits most of its checks for a buffer that is a constant. */
 const work = new Uint8Array(FRAGMENT_BYTES + compressedBytesMax(FRAGMENT_BYTES));
 const words = new DataView(work.buffer);
@@ -45,13 +48,16 @@ export function compressedBytesMax(inputBytes: number): number {
   return 32 + inputBytes + Math.ceil(inputBytes / 6);
 }
 
-/** Compresses `input` into `out` at offset `start`, and returns the offset after the result. */
-export function compressSnappy(input: Buffer, out: Buffer, start: number): number {
+/**
+ * Compresses `input` into `out` at offset `start`, and returns the offset after the result. `predictsMatches` is faster
+ * for rows with a fixed layout, and misses some matches in others.
+ */
+export function compressSnappy(input: Buffer, out: Buffer, start: number, predictsMatches = false): number {
   let to = writeVarint32(input.length, out, start);
   for (let from = 0; from < input.length; from += FRAGMENT_BYTES) {
     const fragment = input.length <= FRAGMENT_BYTES ? input : input.subarray(from, from + FRAGMENT_BYTES);
     work.set(fragment);
-    const bytes = compressFragment(fragment.length) - fragment.length;
+    const bytes = compressFragment(fragment.length, predictsMatches) - fragment.length;
     out.set(output.slice(fragment.length, bytes), to);
     to += bytes;
   }
@@ -80,11 +86,12 @@ export function borrowStored(input: Buffer, start: number): Buffer | undefined {
 }
 
 /** Returns the end of the output, which starts at `length`. */
-function compressFragment(length: number): number {
+function compressFragment(length: number, predictsMatches: boolean): number {
   positions.fill(0);
   const lastWord = length - MATCH_BYTES_MIN;
   let to = length;
   let literalFrom = 0;
+  let matches = 0;
   for (let at = 1, misses = 0; at <= lastWord; ) {
     const word = words.getInt32(at, true);
     const hash = Math.imul(word, 0x1e35a7bd) >>> (32 - HASH_BITS);
@@ -95,17 +102,39 @@ function compressFragment(length: number): number {
       continue;
     }
     const distance = at - candidate;
-    let end = at + MATCH_BYTES_MIN;
-    while (end <= lastWord && words.getInt32(end, true) === words.getInt32(end - distance, true)) end += 4;
-    while (end < length && work[end] === work[end - distance]) end++;
-    // Large steps may have skipped the beginning of the match.
-    while (at > literalFrom && at > distance && work[at - 1] === work[at - 1 - distance]) at--;
-    to = writeCopy(distance, end - at, writeLiteral(literalFrom, at, to));
-    at = end;
-    literalFrom = end;
+    do {
+      let end = at + MATCH_BYTES_MIN;
+      while (end <= lastWord && words.getInt32(end, true) === words.getInt32(end - distance, true)) end += 4;
+      while (end < length && work[end] === work[end - distance]) end++;
+      // Large steps may have skipped the beginning of the match.
+      while (at > literalFrom && at > distance && work[at - 1] === work[at - 1 - distance]) at--;
+      to = writeCopy(distance, end - at, writeLiteral(literalFrom, at, to));
+      recentMatches[matches++ & (RECENT_MATCHES - 1)] = Math.min(at + 1, end - MATCH_BYTES_MIN);
+      literalFrom = end;
+      at = predictsMatches ? predictMatch(matches, end - distance) + distance : 0;
+    } while (
+      at > literalFrom &&
+      at <= lastWord &&
+      words.getInt32(at, true) === words.getInt32(at - distance, true)
+    );
+    at = literalFrom;
     misses = 0;
   }
   return writeLiteral(literalFrom, length, to);
+}
+
+/**
+ * Rows often have the same layout, so a match tends to resume where its source was followed by one. Returns that
+ * position, or 0. Skipping to it saves searching the hashes and ids in between.
+ */
+function predictMatch(matches: number, sourceEnd: number): number {
+  let next = 0;
+  for (let match = matches - 1; match >= 0 && match >= matches - RECENT_MATCHES; match--) {
+    const position = recentMatches[match & (RECENT_MATCHES - 1)]!;
+    if (position <= sourceEnd) return next;
+    next = position;
+  }
+  return 0;
 }
 
 function writeLiteral(from: number, end: number, start: number): number {

@@ -11,9 +11,9 @@ import { randomValue } from './values/harness.js';
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 
 /** Compresses at an offset, and checks that nothing outside of the promised space is touched. */
-function compress(input: Buffer): Buffer {
+function compress(input: Buffer, predictsMatches = false): Buffer {
   const out = Buffer.alloc(3 + compressedBytesMax(input.length) + 3, 0xaa);
-  const end = compressSnappy(input, out, 3);
+  const end = compressSnappy(input, out, 3, predictsMatches);
   assert.ok(end - 3 <= compressedBytesMax(input.length));
   assert.deepEqual([out.subarray(0, 3), out.subarray(end, end + 3)], [hex('aaaaaa'), hex('aaaaaa')]);
   return out.subarray(3, end);
@@ -68,6 +68,7 @@ test('any input round-trips, and a prefix can be decompressed on its own', () =>
   const property = fc.property(input, fc.nat(), (bytes, position) => {
     const compressed = compress(bytes);
     assert.deepEqual(decompressSnappy(compressed), bytes);
+    assert.deepEqual(decompressSnappy(compress(bytes, true)), bytes);
     const prefixBytes = position % (bytes.length + 1);
     const prefix = decompressSnappy(compressed, 0, prefixBytes, (size) => Buffer.alloc(size + 10));
     assert.ok(prefix.length >= prefixBytes);

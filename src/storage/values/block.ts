@@ -22,14 +22,8 @@ import { Slab } from '../../util/slab.js';
 import { CorruptionError } from '../corruption.js';
 import type { Slabs } from '../engine/packed-batch.js';
 import { keyBytesAt, ROW_HEADER_BYTES, valueBytesAt } from '../engine/packed-batch.js';
-import {
-  borrowDecompressed,
-  borrowStored,
-  compressedBytesMax,
-  compressSnappy,
-  decompressSnappy,
-  storeAsSnappy,
-} from '../snappy.js';
+import { borrowDecompressed, borrowStored, compressedBytesMax, decompressSnappy } from '../snappy.js';
+import { BlockCompressor } from './block-compressor.js';
 
 const CHECKSUM_BYTES = 4;
 export const BLOCK_HEADER_BYTES = CHECKSUM_BYTES + 4;
@@ -65,15 +59,11 @@ export interface ValueExtent {
   readonly valueBytes: number;
 }
 
-/** After `blocksMin` blocks in a row have not shrunk to `ratio`, only some small blocks are compressed, until one does. */
-const INCOMPRESSIBLE = { ratio: 0.95, blocksMin: 32, retryBlocks: 8, skippedBytesMax: 8 * 1024 };
-
 /** Encodes one block after another. */
 export class BlockEncoder {
   private rows = new Slab(Buffer.allocUnsafeSlow(8 * 1024));
   private used = 0;
-  /** The number of blocks since one has shrunk. */
-  private incompressibleBlocks = 0;
+  private readonly compressor = new BlockCompressor();
 
   /** Adds a packed row to the open block, and returns its position. */
   add(slab: Slab, at: number): number {
@@ -105,13 +95,7 @@ export class BlockEncoder {
     const slab = out.reserve(BLOCK_HEADER_BYTES + 1 + compressedBytesMax(rows.length));
     const start = out.used;
     slab.bytes[start + BLOCK_HEADER_BYTES] = 0;
-    const { incompressibleBlocks: blocks } = this;
-    const isTried =
-      blocks < INCOMPRESSIBLE.blocksMin ||
-      blocks % INCOMPRESSIBLE.retryBlocks === 0 ||
-      rows.length > INCOMPRESSIBLE.skippedBytesMax;
-    out.used = (isTried ? compressSnappy : storeAsSnappy)(rows, slab.bytes, start + BLOCK_HEADER_BYTES + 1);
-    this.incompressibleBlocks = out.used - start < INCOMPRESSIBLE.ratio * rows.length ? 0 : blocks + 1;
+    out.used = this.compressor.compress(rows, slab.bytes, start + BLOCK_HEADER_BYTES + 1);
     slab.words.setUint32(start + CHECKSUM_BYTES, out.used - start);
     const checked = slab.slice(start + CHECKSUM_BYTES, out.used - start - CHECKSUM_BYTES);
     slab.words.setUint32(start, crc32(checked, seedOf(location)));
