@@ -26,9 +26,34 @@ export class Slab {
       const input = this.words;
       const out = target.words;
       const last = length - 4;
-      for (let at = 0; at < last; at += 4) out.setInt32(to + at, input.getInt32(from + at, true), true);
+      let at = 0;
+      // V8 checks both views once for each iteration.
+      for (; at + 16 <= length; at += 16) {
+        out.setInt32(to + at, input.getInt32(from + at, true), true);
+        out.setInt32(to + at + 4, input.getInt32(from + at + 4, true), true);
+        out.setInt32(to + at + 8, input.getInt32(from + at + 8, true), true);
+        out.setInt32(to + at + 12, input.getInt32(from + at + 12, true), true);
+      }
+      for (; at < last; at += 4) out.setInt32(to + at, input.getInt32(from + at, true), true);
       out.setInt32(to + last, input.getInt32(from + last, true), true);
     }
     return to + length;
+  }
+}
+
+const LENT_BYTES_MAX = 64;
+
+/** Lends ranges of slabs as buffers. Copying a short one into an existing buffer is cheaper than creating a slice. */
+export class SliceLender {
+  private readonly scratch = new Slab(Buffer.allocUnsafeSlow(LENT_BYTES_MAX));
+  private readonly byLength = Array.from({ length: LENT_BYTES_MAX + 1 }, (_, length) =>
+    this.scratch.slice(0, length),
+  );
+
+  /** The result is valid until the next call. */
+  borrow(slab: Slab, offset: number, length: number): Buffer {
+    if (length > LENT_BYTES_MAX) return slab.slice(offset, length);
+    slab.copy(offset, length, this.scratch, 0);
+    return this.byLength[length]!;
   }
 }

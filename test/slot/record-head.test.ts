@@ -13,6 +13,7 @@ import {
 import { expiryOf } from '../../src/slot/state/pool/cached-record.js';
 import { decodeRecord, decodeRecordHead, encodeRecord } from '../../src/slot/state/record-codec.js';
 import { ROW_LAYOUT } from '../../src/slot/state/row-layout.js';
+import { VALUE_START_BYTES } from '../../src/storage/values/options.js';
 import { MODULE_KINDS } from '../../src/util/data-types.js';
 
 const TIMES = [undefined, 1, 1_700_000_000_000, Number.MAX_SAFE_INTEGER];
@@ -51,7 +52,7 @@ test('the head of every kind of record has the same type and expiry as the whole
     const bytes = encodeRecord(record);
     const decoded = decodeRecord(bytes);
     const expected = { kind: decoded.kind, expireAtMs: expiryOf(decoded) };
-    const headBytes = ROW_LAYOUT.headBytes(RECORD_KEY, bytes);
+    const headBytes = ROW_LAYOUT.headBytes(RECORD_KEY, bytes.subarray(0, VALUE_START_BYTES));
     assert.ok(headBytes <= 28);
     assert.deepEqual(decodeRecordHead(bytes.subarray(0, headBytes)), expected, JSON.stringify(record));
     assert.deepEqual(decodeRecordHead(bytes), expected, JSON.stringify(record));

@@ -57,6 +57,15 @@ import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
 import { TableScrub } from './level-scrub.js';
 import { LevelSnapshots } from './level-snapshots.js';
 import { parseLevelStats } from './level-stats.js';
+import {
+  borrowKeyAt,
+  borrowValueAt,
+  isDeletedAt,
+  keyAt,
+  PackedBatch,
+  ROW_HEADER_BYTES,
+  rowBytesAt,
+} from './packed-batch.js';
 import { ReadBatcher } from './read-batcher.js';
 import { rangeAfter } from './rows.js';
 
@@ -131,9 +140,8 @@ const REOPEN_RETRY_MS = 100;
 const FOLLOW_INTERVAL_MS = 1000;
 
 /**
- * Number of operations added to a native batch between two yields to the event loop. Each operation may be
- * generated, encoded and checksummed on demand. A chained batch of 50,000 operations takes 20-30 ms, compared
- * with 350-390 ms for an array, which abstract-level validates and copies.
+ * Number of operations added to a native batch between two yields to the event loop. A chained batch of 50,000
+ * operations takes 20-30 ms, compared with 350-390 ms for an array, which abstract-level validates and copies.
  */
 const SLICE_OPERATIONS = 500;
 /** Number of bytes added to a native batch between two yields. Each value is copied on the event loop. */
@@ -422,16 +430,15 @@ class LevelEngine implements Engine {
     native._clear();
     let operations = 0;
     let bytes = 0;
-    for (const write of batch) {
-      if (write.kind === 'put') {
-        native._put(write.key, write.value);
-        bytes += write.value.length;
-      } else {
-        native._del(write.key);
-        this.deleted.add(write.key);
-      }
-      this.follower.addKey(write.key);
-      bytes += write.key.length;
+    for (const row = PackedBatch.from(batch).cursor(); row.advance(); ) {
+      const { slab, at } = row;
+      const key = borrowKeyAt(slab, at);
+      if (isDeletedAt(slab, at)) {
+        native._del(key);
+        this.deleted.add(keyAt(slab, at));
+      } else native._put(key, borrowValueAt(slab, at));
+      this.follower.addKey(key);
+      bytes += rowBytesAt(slab, at) - ROW_HEADER_BYTES;
       if (++operations < SLICE_OPERATIONS && bytes < SLICE_BYTES) continue;
       this.countWritten(bytes);
       operations = 0;

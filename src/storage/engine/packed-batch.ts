@@ -5,7 +5,7 @@
  *   row  u32 key length | i32 value length, or -1 for a deletion | key | value
  */
 import { sliceOf } from '../../util/bytes.js';
-import { Slab } from '../../util/slab.js';
+import { Slab, SliceLender } from '../../util/slab.js';
 import type { EngineBatch, EngineWrite } from './engine.js';
 
 export const SLAB_BYTES_MAX = 256 * 1024;
@@ -160,6 +160,18 @@ export function isDeletedAt(slab: Slab, at: number): boolean {
 /** The row must not be a deletion. */
 export function valueAt(slab: Slab, at: number): Buffer {
   return slab.slice(at + ROW_HEADER_BYTES + keyBytesAt(slab, at), valueBytesAt(slab, at));
+}
+
+const [keyLender, valueLender] = [new SliceLender(), new SliceLender()];
+
+/** Like `keyAt`. The result is valid until the next call. */
+export function borrowKeyAt(slab: Slab, at: number): Buffer {
+  return keyLender.borrow(slab, at + ROW_HEADER_BYTES, keyBytesAt(slab, at));
+}
+
+/** Like `valueAt`, for the first `bytes` of the value. The result is valid until the next call. */
+export function borrowValueAt(slab: Slab, at: number, bytes = valueBytesAt(slab, at)): Buffer {
+  return valueLender.borrow(slab, at + ROW_HEADER_BYTES + keyBytesAt(slab, at), bytes);
 }
 
 export function rowBytesAt(slab: Slab, at: number): number {

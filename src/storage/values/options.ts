@@ -33,6 +33,9 @@ export function valueLogSettingsFor(freeBytesMin: number): ValueLogSettings {
   return { ...VALUE_LOG_SETTINGS, fileBytes: scale * fileBytes, sampleBytes: scale * sampleBytes };
 }
 
+/** `RowLayout.headBytes` sees at most this much of a value. */
+export const VALUE_START_BYTES = 16;
+
 /** What the value log must know about the rows of the layers above it. */
 export interface RowLayout {
   /**
@@ -41,7 +44,7 @@ export interface RowLayout {
    */
   isSeparable(key: Buffer): boolean;
   /** Returns how many leading bytes of the value to keep in the tree, for scans with `headsOnly`. */
-  headBytes(key: Buffer, value: Buffer): number;
+  headBytes(key: Buffer, valueStart: Buffer): number;
   /** Returns true if a caller that is about to overwrite or delete the row needs no more than this head. */
   isHeadEnoughToOverwrite?(head: Buffer): boolean;
   /** Returns true if a scan with `headsOnly: 'ifEnough'` needs no more than this head. */

@@ -6,9 +6,18 @@
 
 import type { Slab } from '../../util/slab.js';
 import type { EngineBatch, EngineWrite } from '../engine/engine.js';
-import { isDeletedAt, keyAt, PackedBatch, Slabs, valueAt, valueBytesAt } from '../engine/packed-batch.js';
+import {
+  borrowValueAt,
+  isDeletedAt,
+  keyAt,
+  PackedBatch,
+  Slabs,
+  valueAt,
+  valueBytesAt,
+} from '../engine/packed-batch.js';
 import { BlockEncoder } from './block.js';
 import type { RowLayout, ValueLogSettings } from './options.js';
+import { VALUE_START_BYTES } from './options.js';
 import { addPointerRow, escapeValue, isMarked, sampleRow } from './tree-rows.js';
 
 /** A block is closed early once this many rows are waiting for it. */
@@ -55,28 +64,29 @@ export class SeparatedBatch {
     private readonly tail: LogTail | undefined,
   ) {}
 
-  /** Adds the packed row that has this key. It must stay unchanged until `closeBlock`. */
+  /** Adds the packed row that has this key. The row must stay unchanged until `closeBlock`. */
   add(slab: Slab, at: number, key: Buffer): void {
     this.rowCount++;
     if (isDeletedAt(slab, at) || !this.layout.isSeparable(key)) return this.addInOrder(slab, at);
-    const value = valueAt(slab, at);
+    const valueBytes = valueBytesAt(slab, at);
+    const start = borrowValueAt(slab, at, Math.min(valueBytes, VALUE_START_BYTES));
     const { valueBytesMin, blockBytes } = this.settings;
-    const isLarge = value.length >= valueBytesMin;
+    const isLarge = valueBytes >= valueBytesMin;
     this.hasLargeValues ||= isLarge;
     if (this.tail === undefined || !isLarge)
-      return isMarked(value)
-        ? this.addToTree({ kind: 'put', key, value: escapeValue(value) })
+      return isMarked(start)
+        ? this.addToTree({ kind: 'put', key, value: escapeValue(valueAt(slab, at)) })
         : this.addInOrder(slab, at);
     // A value that fills a block shares it with no other, so that neither pays for reading or losing the other.
-    if (value.length >= blockBytes) this.closeBlock();
+    if (valueBytes >= blockBytes) this.closeBlock();
     this.pending.push({
       slab,
       at,
-      headBytes: this.layout.headBytes(key, value),
+      headBytes: this.layout.headBytes(key, start),
       position: this.encoder.add(slab, at),
     });
     this.loggedRowCount++;
-    this.blockValueBytes += value.length;
+    this.blockValueBytes += valueBytes;
     if (this.blockValueBytes >= blockBytes) this.closeBlock();
   }
 

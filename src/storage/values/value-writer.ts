@@ -10,7 +10,7 @@ import { yieldToEventLoop } from '../../runtime/env.js';
 import { isDiskFull } from '../disk-full.js';
 import { isVersionKey, VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
 import type { Engine, EngineBatch, EngineWrite, WriteOptions } from '../engine/engine.js';
-import { keyAt, PackedBatch, rowBytesAt, Slabs } from '../engine/packed-batch.js';
+import { borrowKeyAt, PackedBatch, rowBytesAt, Slabs } from '../engine/packed-batch.js';
 import type { ValueLogDeps } from './options.js';
 import { type LogTail, SeparatedBatch } from './separated-batch.js';
 import {
@@ -178,7 +178,7 @@ export class ValueWriter {
     const packed = new Slabs();
     for (const row = PackedBatch.from(batch, packed).cursor(); row.advance(); ) {
       const { slab, at } = row;
-      const key = keyAt(slab, at);
+      const key = borrowKeyAt(slab, at);
       // The range-mapped engine writes an older format version, which must not replace the value log's.
       if (isVersionKey(key) && this.versionRow !== undefined) rows.addToTree(this.versionRow);
       else rows.add(slab, at, key);
