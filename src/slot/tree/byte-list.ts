@@ -14,7 +14,7 @@
  * allocated for all of them.
  */
 import { invariant } from '../../util/assert.js';
-import { copyIfSmallSlice, fromLatin1 } from '../../util/bytes.js';
+import { copyIfSmallSlice, fromLatin1, writeLatin1 } from '../../util/bytes.js';
 
 export interface ByteList {
   readonly count: number;
@@ -52,6 +52,9 @@ const STRING_BYTES_MAX = 4096;
 const END_BYTES = 2;
 /** Scratch space in which small lists are assembled. */
 const scratch = Buffer.alloc(STRING_BYTES_MAX);
+const scratchWords = new DataView(scratch.buffer);
+/** From this many end offsets on, a native copy is faster than reading their characters. */
+const COPIED_ENDS_MIN = 16;
 
 /**
  * Builds a list of known size. Only one builder may be in use at a time, because small lists share `scratch`.
@@ -85,7 +88,9 @@ class ByteListBuilder {
     if (from >= to) return;
     const start = startOffset(list, from);
     const shift = this.used - start;
-    for (let i = from; i < to; i++) this.pushEnd(endOffset(list, i) + shift);
+    if (typeof list.bytes === 'string' && this.ends === undefined && to - from >= COPIED_ENDS_MIN)
+      this.copyEnds(list.bytes.slice(END_BYTES * from, END_BYTES * to), shift);
+    else for (let i = from; i < to; i++) this.pushEnd(endOffset(list, i) + shift);
     const length = endOffset(list, to - 1) - start;
     const at = dataOffset(list) + start;
     copyBytes(list.bytes, at, at + length, this.out, this.base + this.used);
@@ -104,6 +109,16 @@ class ByteListBuilder {
       });
     const bytes = ends === undefined ? out.toString('latin1', 0, this.base + this.used) : out;
     return { count, bytes, ends };
+  }
+
+  private copyEnds(ends: string, shift: number): void {
+    const start = END_BYTES * this.added;
+    writeLatin1(ends, scratch, start);
+    this.added += ends.length / END_BYTES;
+    if (shift === 0) return;
+    const words = scratchWords;
+    for (let at = start, end = start + ends.length; at < end; at += END_BYTES)
+      words.setUint16(at, words.getUint16(at, true) + shift, true);
   }
 
   private pushEnd(end: number): void {
@@ -232,10 +247,9 @@ export function replaceRange(
   return builder.finish();
 }
 
-function copyBytes(from: string | Buffer, start: number, end: number, to: Buffer, at: number): number {
-  return typeof from === 'string'
-    ? to.write(from.slice(start, end), at, 'latin1')
-    : from.copy(to, at, start, end);
+function copyBytes(from: string | Buffer, start: number, end: number, to: Buffer, at: number): void {
+  if (typeof from !== 'string') from.copy(to, at, start, end);
+  else if (end > start) writeLatin1(from.slice(start, end), to, at);
 }
 
 /**
