@@ -18,6 +18,8 @@ const FIRST_STAGE = { share: 1 / 13, bytesMin: 32 * 1024, bytesMax: 2 * 1024 * 1
 const GROWTH = 3;
 const RULED_OUT_CELLS = 4096;
 const scratchBits = new Int32Array(RULED_OUT_CELLS);
+const scratchBlocks = new Int32Array(RULED_OUT_CELLS);
+const scratchWords = new Int32Array(RULED_OUT_CELLS);
 const scratchMatches = new Int32Array(RULED_OUT_CELLS);
 
 export class KeyFilter {
@@ -77,9 +79,7 @@ export class KeyFilter {
     const count = Math.min(hashes.length, RULED_OUT_CELLS);
     for (let at = 0; at < count; at++) scratchBits[at] = mix(hashes[at]!);
     scratchMatches.fill(0, 0, count);
-    for (const stage of this.stages)
-      for (let at = 0; at < count; at++)
-        scratchMatches[at]! |= hasBits(stage, blockOf(stage, hashes[at]!), scratchBits[at]!);
+    for (const stage of this.stages) matchAll(stage, hashes, count);
     for (let at = 0; at < count; at++)
       if (scratchMatches[at] === 0) this.ruledOut[hashes[at]! & (RULED_OUT_CELLS - 1)] = hashes[at]!;
   }
@@ -114,6 +114,15 @@ export class KeyFilter {
     this.bytes += stage.byteLength;
     this.room = Math.floor((8 * stage.byteLength) / BITS_PER_KEY);
   }
+}
+
+/** Marks the hashes that may be in a stage in `scratchMatches`. */
+function matchAll(stage: Int32Array, hashes: Int32Array, count: number): void {
+  for (let at = 0; at < count; at++) scratchBlocks[at] = blockOf(stage, hashes[at]!);
+  // This loop only brings the blocks into the CPU's cache. The shorter it is, the more misses overlap.
+  for (let at = 0; at < count; at++) scratchWords[at] = stage[scratchBlocks[at]!]!;
+  for (let at = 0; at < count; at++)
+    scratchMatches[at]! |= hasBits(stage, scratchBlocks[at]!, scratchBits[at]!);
 }
 
 function blockOf(stage: Int32Array, hash: number): number {
