@@ -1,9 +1,10 @@
 /**
  * `npm run bench -- scale`: checks that the throughput, memory usage and restart time of one node do not
- * depend on the size of its data. The node is measured at a small size, and again at a large one.
+ * depend on the size of its data. A small node and a large one take turns, so that both see the same machine.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { sumOf } from '../../src/util/lists.js';
 import { invalidOption, OptionValues, parseArgs } from '../arguments.js';
 import { type DiskUsage, formatMb, readDiskUsage } from '../probes/disk-usage.js';
 import { formatMib, MemoryMonitor, type MemoryUsage } from '../probes/memory-monitor.js';
@@ -29,21 +30,21 @@ const VERIFIED_KEYS = 1000;
 const OPTIONS = {
   small: { type: 'string', default: '3GB' },
   large: { type: 'string', default: '30GB' },
-  stretch: { type: 'string', default: '1GB' },
+  stretch: { type: 'string', default: '2GB' },
+  rounds: { type: 'string', default: '3' },
   'value-bytes': { type: 'string', default: `${KILOBYTE_STRINGS.valueBytes}` },
   'pool-bytes': { type: 'string', default: '256MiB' },
   'page-cache-bytes': { type: 'string' },
   'split-bytes': { type: 'string' },
   'load-with': { type: 'string', default: 'mset' },
-  seconds: { type: 'string', default: '30' },
+  seconds: { type: 'string', default: '15' },
   'warm-seconds': { type: 'string', default: '5' },
   'write-seconds': { type: 'string', default: '5' },
   'settle-seconds': { type: 'string', default: '60' },
 } as const;
 
-interface Context {
-  readonly server: TalusServer;
-  readonly clients: Clients;
+interface Plan {
+  readonly rounds: number;
   readonly stretchKeys: number;
   readonly pageCacheBytes: number | undefined;
   readonly seconds: number;
@@ -53,8 +54,14 @@ interface Context {
   readonly settleSeconds: number;
 }
 
+interface SizedNode {
+  readonly server: TalusServer;
+  readonly clients: Clients;
+  readonly keys: number;
+}
+
 interface Measurement {
-  readonly load: Throughput;
+  readonly load: Pick<Throughput, 'perSecond'>;
   readonly read: Throughput;
   readonly betterCachedRead: Throughput;
   readonly memory: MemoryUsage;
@@ -73,8 +80,9 @@ export async function runScale(args: readonly string[]): Promise<Verdict> {
     dataset.countKeys(options.bytes('large')),
   ];
   if (largeKeys <= smallKeys) throw invalidOption('large', values.large, 'a larger size than --small');
-  const plan = {
-    stretchKeys: Math.min(dataset.countKeys(options.bytes('stretch')), smallKeys, largeKeys - smallKeys),
+  const plan: Plan = {
+    rounds: options.count('rounds'),
+    stretchKeys: Math.min(dataset.countKeys(options.bytes('stretch')), smallKeys),
     pageCacheBytes: options.optionalBytes('page-cache-bytes'),
     seconds: options.number('seconds', 0.1),
     warmSeconds: options.number('warm-seconds'),
@@ -85,13 +93,20 @@ export async function runScale(args: readonly string[]): Promise<Verdict> {
   const splitBytes = options.optionalBytes('split-bytes');
   const report = new Report('scale');
   exitOnSignals();
-  const server = await TalusServer.startSingle({ poolBytes, splitBytes });
+  const failures = new Failures();
+  const nodes: SizedNode[] = [];
   try {
-    const clients = new Clients([server.address], dataset, new Failures());
+    for (const keys of [largeKeys, smallKeys]) {
+      const server = await TalusServer.startSingle({ poolBytes, splitBytes });
+      const clients = new Clients([server.address], dataset, failures);
+      nodes.unshift({ server, clients, keys });
+      await server.takeTurn(() => clients.load({ from: 0, to: keys - plan.stretchKeys }));
+    }
+    const measurements = await measure(report, plan, nodes);
     const addRow = startTable(report, {
       name: 'scale',
       notes: [
-        `One node, \`pool-bytes\` ${formatMib(poolBytes)}. The load rate is that of the last ${plan.stretchKeys} keys.`,
+        `One node, \`pool-bytes\` ${formatMib(poolBytes)}. The load rate is that of the last ${plan.stretchKeys} keys. Reads are the median of ${plan.rounds} rounds.`,
       ],
       columns: [
         ...[
@@ -107,55 +122,96 @@ export async function runScale(args: readonly string[]): Promise<Verdict> {
         ...['Files', 'Slots', 'Restart after SIGTERM, s', 'After SIGKILL, s'],
       ],
     });
-    const grow = async (from: number, to: number): Promise<Measurement> => {
-      const measurement = await growAndMeasure({ server, clients, ...plan }, from, to);
-      addRow([formatMb(to * dataset.recordBytes), ...formatCells(measurement)]);
-      return measurement;
-    };
-    checkThresholds(report, await grow(0, smallKeys), await grow(smallKeys, largeKeys));
-    clients.failures.check(report, 'clients');
+    for (const [at, { keys }] of nodes.entries())
+      addRow([formatMb(keys * dataset.recordBytes), ...formatCells(measurements[at]!)]);
+    checkThresholds(report, measurements[0]!, measurements[1]!);
+    failures.check(report, 'clients');
   } finally {
-    await server.stop();
+    for (const { server } of nodes) await server.stop();
   }
   return report.finish();
 }
 
-async function growAndMeasure(context: Context, from: number, to: number): Promise<Measurement> {
-  const { server, clients } = context;
-  await clients.load({ from, to: to - context.stretchKeys });
-  const monitor = new MemoryMonitor(() => [server.pid]);
-  const limited = <Result>(work: () => Promise<Result>): Promise<Result> =>
-    withPageCacheLimit(server, context.pageCacheBytes, work);
-  const load = await limited(() => clients.load({ from: to - context.stretchKeys, to }));
-  await settle(server, context.settleSeconds);
-  const reads = { connections: RANDOM_CONNECTIONS, writeShare: 0, chooseKey: uniformKeys(to) };
-  const measureReads = (factor: number): Promise<Throughput> =>
-    withPageCacheLimit(server, context.pageCacheBytes && factor * context.pageCacheBytes, () =>
-      clients.runRandom(reads, async (take) => {
-        await sleep(context.warmSeconds * 1000);
-        take();
-        await sleep(context.seconds * 1000);
-        return take();
-      }),
-    );
-  const read = await measureReads(1);
-  const betterCachedRead =
-    context.pageCacheBytes === undefined ? read : await measureReads(LARGER_CACHE_FACTOR);
-  const memory = monitor.take();
-  monitor.stop();
-  const disk = await readDiskUsage(server.directory);
-  const slots = (await fetchSlots(server.cluster, 'default')).length;
-  const restartSeconds = {
-    SIGTERM: await measureRestart(context, to, 'SIGTERM'),
-    SIGKILL: await measureRestart(context, to, 'SIGKILL'),
+async function measure(report: Report, plan: Plan, nodes: readonly SizedNode[]): Promise<Measurement[]> {
+  /** Returns the rounds of each node. */
+  const alternate = async (
+    name: string,
+    cacheFactor: number,
+    work: (node: SizedNode, round: number) => Promise<Throughput>,
+  ): Promise<Throughput[][]> => {
+    const cacheBytes = plan.pageCacheBytes && cacheFactor * plan.pageCacheBytes;
+    const results = new Map(nodes.map((node) => [node, [] as Throughput[]]));
+    for (let round = 0; round < plan.rounds; round++)
+      for (const node of round % 2 === 0 ? nodes : nodes.toReversed()) {
+        const result = await node.server.takeTurn(() =>
+          withPageCacheLimit(node.server, cacheBytes, () => work(node, round)),
+        );
+        report.line(`${name}, ${node.keys} keys, round ${round + 1}: ${result.perSecond.toFixed(0)}/s`);
+        results.get(node)!.push(result);
+      }
+    return [...results.values()];
   };
-  await clients.verify(sampleKeys(to, VERIFIED_KEYS), () => 0);
-  return { load, read, betterCachedRead, memory, disk, slots, restartSeconds };
+  const monitors = nodes.map(({ server: { pid } }) => new MemoryMonitor(() => [pid]));
+  const keysLeft = (round: number): number => Math.round(plan.stretchKeys * (1 - round / plan.rounds));
+  const loads = await alternate('load', 1, ({ clients, keys }, round) =>
+    clients.load({ from: keys - keysLeft(round), to: keys - keysLeft(round + 1) }),
+  );
+  for (const { server } of nodes) await server.takeTurn(() => settle(server, plan.settleSeconds));
+  const read = (node: SizedNode): Promise<Throughput> => measureReads(plan, node);
+  const reads = await alternate('read', 1, read);
+  const betterCachedReads =
+    plan.pageCacheBytes === undefined
+      ? reads
+      : await alternate('better cached read', LARGER_CACHE_FACTOR, read);
+  const peaks = monitors.map((monitor) => monitor.take());
+  for (const monitor of monitors) monitor.stop();
+  const measurements: Measurement[] = [];
+  for (const [at, node] of nodes.entries())
+    measurements.push({
+      // A median could omit the round in which the writers waited for a compaction.
+      load: { perSecond: plan.rounds / sumOf(loads[at]!, ({ perSecond }) => 1 / perSecond) },
+      read: medianOf(reads[at]!),
+      betterCachedRead: medianOf(betterCachedReads[at]!),
+      memory: peaks[at]!,
+      ...(await node.server.takeTurn(() => inspectAndRestart(plan, node))),
+    });
+  return measurements;
+}
+
+function medianOf(rounds: readonly Throughput[]): Throughput {
+  return rounds.toSorted((a, b) => a.perSecond - b.perSecond)[rounds.length >> 1]!;
+}
+
+function measureReads({ warmSeconds, seconds }: Plan, { clients, keys }: SizedNode): Promise<Throughput> {
+  const reads = { connections: RANDOM_CONNECTIONS, writeShare: 0, chooseKey: uniformKeys(keys) };
+  return clients.runRandom(reads, async (take) => {
+    await sleep(warmSeconds * 1000);
+    take();
+    await sleep(seconds * 1000);
+    return take();
+  });
+}
+
+async function inspectAndRestart(
+  plan: Plan,
+  node: SizedNode,
+): Promise<Pick<Measurement, 'disk' | 'slots' | 'restartSeconds'>> {
+  const { server, clients, keys } = node;
+  const disk = await readDiskUsage(server.directory);
+  const restartSeconds = {
+    SIGTERM: await measureRestart(plan, node, 'SIGTERM'),
+    SIGKILL: await measureRestart(plan, node, 'SIGKILL'),
+  };
+  await clients.verify(sampleKeys(keys, VERIFIED_KEYS), () => 0);
+  return { disk, slots: (await fetchSlots(server.cluster, 'default')).length, restartSeconds };
 }
 
 /** Returns the seconds from the start of the new process until reads succeed. */
-async function measureRestart(context: Context, keys: number, signal: NodeJS.Signals): Promise<number> {
-  const { server, clients } = context;
+async function measureRestart(
+  plan: Plan,
+  { server, clients, keys }: SizedNode,
+  signal: NodeJS.Signals,
+): Promise<number> {
   // The writes give the node a log to replay. They store the original values, which can then be verified.
   const writes = {
     connections: RANDOM_CONNECTIONS,
@@ -163,7 +219,7 @@ async function measureRestart(context: Context, keys: number, signal: NodeJS.Sig
     chooseKey: uniformKeys(keys),
     nextVersion: () => 0,
   };
-  await clients.runRandom(writes, () => sleep(context.writeSeconds * 1000));
+  await clients.runRandom(writes, () => sleep(plan.writeSeconds * 1000));
   await server.cluster.kill('node-1', signal);
   const commands = sampleKeys(keys, RESTART_KEYS).map((key) => clients.dataset.readCommand(key));
   const startMs = performance.now();

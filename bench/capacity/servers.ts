@@ -118,6 +118,16 @@ export class TalusServer implements Server {
     await Promise.race([this.startNode(1), retry(runAll, RESTART_TIMEOUT_MS, RESTART_POLL_MS)]);
   }
 
+  /** Resumes the processes for the duration of `work`, and then suspends them together with their background work. */
+  async takeTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    for (const pid of this.cluster.processes()) signal(pid, 'SIGCONT');
+    try {
+      return await work();
+    } finally {
+      for (const pid of this.cluster.processes()) signal(pid, 'SIGSTOP');
+    }
+  }
+
   split(): Promise<void> {
     return this.runUntilDone('slot', 'split', 'default', '0');
   }
