@@ -51,7 +51,7 @@ const filler = 'x'.repeat(Number(valueBytes));
 const log = openSync(join(dataDir, 'log'), 'a');
 const options = {
   ...tableLimits(BUDGET_POOL_BYTES, 2 ** 32),
-  writeBufferBytes: writeBufferBytes(BUDGET_POOL_BYTES),
+  writeBufferBytes: writeBufferBytes(BUDGET_POOL_BYTES, 2 ** 32),
   freeBytesMin: 0,
   reopenFreeBytesMin: 0,
   inlineReadMicros: 0,

@@ -18,7 +18,7 @@ RUN ln -s ../lib/node_modules/talus/bin/talus.js /usr/local/bin/talus && install
 ENV MALLOC_ARENA_MAX=10
 # Use transparent huge pages for multi-megabyte values, if the host supports them.
 # For a node with up to 1 GiB of memory, use glibc.malloc.mmap_threshold=131072 instead.
-ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.mmap_threshold=2097152:glibc.malloc.trim_threshold=2097152
 
 USER node
 WORKDIR /var/lib/talus

@@ -180,12 +180,13 @@ export function realDisk(config: NodeConfig, env?: Env): NodeDisk {
   const { dataDir, poolBytes, freeBytesMin, inlineReadMicros } = config;
   const files = nodeFiles(dataDir, { jobs: env?.jobs });
   const memoryBytes = nodeMemoryBytes(memoryLimits(), config.memoryPercent);
+  const memtableBytes = writeBufferBytes(poolBytes, memoryBytes);
   const options = {
     isSmallNode: memoryBytes <= SMALL_NODE_BYTES_MAX,
     ...tableLimits(poolBytes, memoryBytes),
-    writeBufferBytes: writeBufferBytes(poolBytes),
+    writeBufferBytes: memtableBytes,
     freeBytesMin,
-    reopenFreeBytesMin: Math.min(engineOpenDiskBytes(poolBytes), freeBytesMin * CRITICAL_FRACTION),
+    reopenFreeBytesMin: Math.min(engineOpenDiskBytes(memtableBytes), freeBytesMin * CRITICAL_FRACTION),
     inlineReadMicros,
   };
   return { files, engine: (env, fatal) => createEngineOpener({ dataDir, files }, options, env, fatal) };

@@ -31,7 +31,8 @@ test('the budgets of a node fit into its container and its heap', () => {
       const config = { ...LARGEST, ...memoryDefaults(limits) };
       const { poolBytes } = config;
       const { openFilesMax, indexBytesMax } = tableLimits(poolBytes, mib * MIB);
-      const engineBytes = 2 * writeBufferBytes(poolBytes) + openFilesMax * 96 * 1024 + 2 * indexBytesMax;
+      const engineBytes =
+        2 * writeBufferBytes(poolBytes, mib * MIB) + openFilesMax * 96 * 1024 + 2 * indexBytesMax;
       assert.ok(
         1.4 * (poolBytes + dirtyBytesLimit(config)) + engineBytes + 150 * MIB < mib * MIB,
         `${mib} MiB`,

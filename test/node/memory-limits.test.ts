@@ -23,9 +23,15 @@ test("the indexes of tables get a quarter of the pool size or a sixteenth of the
 });
 
 test('the memtable size follows the pool size, within limits', () => {
-  assert.equal(writeBufferBytes(16 * MIB), 16 * MIB, 'even a small pool gets the minimum memtable');
-  assert.equal(writeBufferBytes(384 * MIB), 24 * MIB);
-  assert.equal(writeBufferBytes(1024 * MIB), 32 * MIB);
+  assert.equal(
+    writeBufferBytes(16 * MIB, 8192 * MIB),
+    16 * MIB,
+    'even a small pool gets the minimum memtable',
+  );
+  assert.equal(writeBufferBytes(384 * MIB, 1024 * MIB), 24 * MIB);
+  assert.equal(writeBufferBytes(1024 * MIB, 8192 * MIB), 32 * MIB);
+  assert.equal(writeBufferBytes(64 * MIB, 512 * MIB), 16 * MIB);
+  assert.equal(writeBufferBytes(64 * MIB, 8192 * MIB), 32 * MIB, 'a small pool leaves memory unused');
 });
 
 test('the Raft entry cache gets a 64th of the pool size, within limits', () => {

@@ -30,7 +30,9 @@ const MALLOC_ARENA_MAX = '10';
  * Allocates large values from 2 MiB huge pages where Linux provides them. Every page costs a page fault, and
  * a 60 MB value is copied many times while it is processed (docs/reference/performance.md).
  */
-const GLIBC_TUNABLES = 'glibc.malloc.hugetlb=1';
+const HUGE_PAGES = 'glibc.malloc.hugetlb=1';
+/** Without fixed thresholds, glibc raises them until each arena keeps up to 64 MiB, such as the memory of flushed memtables. */
+const GLIBC_TUNABLES = `${HUGE_PAGES}:glibc.malloc.mmap_threshold=2097152:glibc.malloc.trim_threshold=2097152`;
 
 /**
  * Total number of libuv threads for all processes on this machine. These threads read from the storage engine
@@ -218,8 +220,9 @@ export class ChildProcesses {
     const percent = this.supervision === undefined ? this.environment.TALUS_MEMORY_PERCENT : undefined;
     const share = Number(percent ?? memoryPercent(this.processCount, this.supervision?.memoryPercent)) / 100;
     const isSmall = share * memoryLimits().totalBytes <= SMALL_NODE_BYTES_MAX;
-    // The image and the systemd unit set the default too, so only another value is the operator's choice.
+    // The images and systemd units of all releases set a default too, so only another value is the operator's choice.
     const tunables = this.environment.GLIBC_TUNABLES ?? GLIBC_TUNABLES;
+    const defaultTunables = isSmall ? SMALL_NODE_GLIBC_TUNABLES : GLIBC_TUNABLES;
     return spawn(process.execPath, [...this.flags, join(packageRoot(), 'bin', 'talus.js'), ...args], {
       stdio: ['pipe', 'ignore', 'pipe', ...(this.supervision === undefined ? [] : ['ipc' as const])],
       env: {
@@ -227,7 +230,7 @@ export class ChildProcesses {
         UV_THREADPOOL_SIZE: `${diskWorkers(this.processCount)}`,
         TALUS_MEMORY_PERCENT: `${memoryPercent(this.processCount)}`,
         ...this.environment,
-        GLIBC_TUNABLES: isSmall && tunables === GLIBC_TUNABLES ? SMALL_NODE_GLIBC_TUNABLES : tunables,
+        GLIBC_TUNABLES: [GLIBC_TUNABLES, HUGE_PAGES].includes(tunables) ? defaultTunables : tunables,
         TALUS_STOP_WITH_STDIN: '1',
         TALUS_STOPPED_BY_PARENT: '1',
       },

@@ -67,15 +67,16 @@ const WRITE_BUFFER_BYTES_MIN = 16 * MIB;
 const WRITE_BUFFER_BYTES_MAX = 32 * MIB;
 
 /** Returns the size of the engine's memtable. Each flush rewrites the level below it, so a larger one saves compactions. */
-export function writeBufferBytes(poolBytes: number): number {
-  return Math.max(WRITE_BUFFER_BYTES_MIN, Math.min(Math.floor(poolBytes / 16), WRITE_BUFFER_BYTES_MAX));
+export function writeBufferBytes(poolBytes: number, memoryBytes: number): number {
+  const bytes = Math.min(poolBytes / 2, Math.max(poolBytes / 16, memoryBytes / 64));
+  return Math.max(WRITE_BUFFER_BYTES_MIN, Math.min(Math.floor(bytes), WRITE_BUFFER_BYTES_MAX));
 }
 
 const SMALL_FILES_BYTES = 16 * MIB;
 
 /** Returns the disk space that opening the engine may need: two full memtables and some small files. */
-export function engineOpenDiskBytes(poolBytes: number): number {
-  return 2 * writeBufferBytes(poolBytes) + SMALL_FILES_BYTES;
+export function engineOpenDiskBytes(memtableBytes: number): number {
+  return 2 * memtableBytes + SMALL_FILES_BYTES;
 }
 
 /**
