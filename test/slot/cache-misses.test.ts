@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nameOfRecordKey } from '../../src/slot/model/key-encoding.js';
+import { inlineReadMicrosFor } from '../../src/slot/state/pool/inline-reads.js';
 import { GroupHarness } from './group-harness.js';
 import { keyNames, POOL_KEYS, PoolHarness } from './pool-harness.js';
 
@@ -329,3 +330,7 @@ for (const size of [1, 3])
     for (const { slot } of group.members) slot.close();
     assert.equal(raftLog.usedBytes, 0);
   });
+
+test('the default target of inline reads falls as the number of cores rises', () => {
+  assert.deepEqual([1, 2, 4, 7, 8, 64].map(inlineReadMicrosFor), [240, 240, 120, 68, 60, 60]);
+});

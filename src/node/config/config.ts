@@ -3,6 +3,8 @@
  * descriptions appear in `--help` and in docs/reference/settings.md. This file also converts the configuration into the
  * internal `NodeSettings`.
  */
+
+import { availableParallelism } from 'node:os';
 import { z } from 'zod';
 import { DATABASES_MAX } from '../../cluster/databases.js';
 import { managerSettings } from '../../cluster/manager-settings.js';
@@ -13,6 +15,7 @@ import { memoryLimits } from '../../runtime/memory-limit.js';
 import type { CheckpointSettings } from '../../slot/checkpoint/checkpointer.js';
 import { CHECKPOINT_DUE_FILL } from '../../slot/checkpoint/write-pressure.js';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '../../slot/snapshot/codec.js';
+import { inlineReadMicrosFor } from '../../slot/state/pool/inline-reads.js';
 import { valueLogSettingsFor } from '../../storage/values/options.js';
 import { memoryDefaults } from './memory-defaults.js';
 import { sentinelSettings } from './sentinel-settings.js';
@@ -306,10 +309,10 @@ export const nodeConfigSchema = z.object({
     .int()
     .min(0)
     .max(10_000)
-    .default(60)
+    .default(inlineReadMicrosFor(1))
     .meta({ unit: 'microseconds' })
     .describe(
-      'Latency threshold for inline reads. Reads that miss the buffer pool run on the event loop while their average latency is below this value, which is typical when the data is in the page cache. Set it to 0 to always use the thread pool.',
+      'Latency threshold for inline reads. Reads that miss the buffer pool run on the event loop while their average latency is below this value. With more than two cores, the default is proportionally lower, but at least 60. Set it to 0 to always use the thread pool.',
     ),
   dirtyBytesTarget: bytes(MIB, 64 * MIB).describe(
     'Start a checkpoint when the node has this much dirty data (changes not yet written to the storage engine). It is capped at a quarter of pool-bytes.',
@@ -417,7 +420,10 @@ export const nodeConfigSchema = z.object({
 });
 
 boundedDefaults.add(nodeConfigSchema, {
-  upperBounds: ({ memoryPercent }) => memoryDefaults(memoryLimits(), memoryPercent as number | undefined),
+  upperBounds: ({ memoryPercent }) => ({
+    ...memoryDefaults(memoryLimits(), memoryPercent as number | undefined),
+    inlineReadMicros: inlineReadMicrosFor(availableParallelism()),
+  }),
 });
 
 export type NodeConfig = z.output<typeof nodeConfigSchema>;

@@ -3,7 +3,6 @@
  * and then serves the calls of the node's event loop.
  */
 
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Env } from '../../runtime/env.js';
@@ -20,12 +19,6 @@ import { inlinePolicy, openEngineStack } from './engine-stack.js';
 import { SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data.js';
 
 const { dataDir, options, valueLog, isSuspect } = workerData as StorageThreadData;
-
-/**
- * A lookup through the thread pool takes three times the CPU time of a synchronous one, even from a disk. With few cores,
- * waiting for a fast disk is therefore better. The values of earlier lookups are being read in the meantime.
- */
-const TREE_READ_FACTOR = Math.max(1, 8 / availableParallelism());
 
 function openDatabase({ log }: Env, host: Host, readInline: InlinePolicy, suspect: boolean): Promise<Engine> {
   return openEngineDirectory(join(dataDir, 'engine'), {
@@ -56,7 +49,7 @@ new EngineServer(parentPort!, async (host) => {
   const env = systemEnv(host.log);
   const files = { ...nodeFiles(dataDir), remove: host.removeFile };
   // The tree is far smaller than the values, so it is often cached when they are not.
-  const readTree = inlinePolicy(env, { inlineReadMicros: TREE_READ_FACTOR * options.inlineReadMicros });
+  const readTree = inlinePolicy(env, options);
   const readInline = inlinePolicy(env, options);
   let opens = 0;
   const tree = await openReopeningEngine({

@@ -23,8 +23,6 @@ import { type ScanStep, scanRuns } from './table-scan.js';
 
 type Value = Buffer | undefined;
 
-const READ_AROUND_BYTES = 16 * 1024;
-
 export interface TableUpdate {
   /** The memory of the `RecentKeys`. It stays the same until the database is closed. */
   readonly recentKeys: SharedArrayBuffer;
@@ -125,7 +123,7 @@ export class TableLookup {
 
   private tryGetNow(key: Buffer, hash: number): Lookup | Error {
     try {
-      return searchRuns(this.tables.runs, key, hash, this.readAround);
+      return searchRuns(this.tables.runs, key, hash, this.readNow);
     } catch (error) {
       return catchCorruption(error);
     }
@@ -160,14 +158,6 @@ export class TableLookup {
     }
     return read;
   }
-
-  /** For reads that probably go to the disk. It costs the disk little more, and fills the page cache several times as fast. */
-  private readonly readAround: TableSource = (table, offset, length, into) => {
-    const lead = offset % READ_AROUND_BYTES;
-    const bytes = this.readNow(table, offset - lead, Math.max(READ_AROUND_BYTES, lead + length), into);
-    // A bad sector may belong to a neighbor.
-    return bytes?.subarray(lead, lead + length) ?? this.readNow(table, offset, length, into);
-  };
 
   private readonly readNow: TableSource = (table, offset, length, into) => {
     try {

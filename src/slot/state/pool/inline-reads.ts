@@ -27,6 +27,14 @@ const CACHED_EXCESS_MS_MAX = 0.25;
 /** Counting the disk reads takes a system call. */
 const DISK_SAMPLE_MS = 2;
 
+/** The page cache meets the first of these targets, and a local SSD the second. */
+const TARGET_MICROS = { manyCores: 60, twoCores: 240 };
+
+/** Returns the default target. Waiting for a fast disk takes half the CPU time of an asynchronous read, which matters with few cores. */
+export function inlineReadMicrosFor(cores: number): number {
+  return Math.max(TARGET_MICROS.manyCores, Math.floor(TARGET_MICROS.twoCores * Math.min(1, 2 / cores)));
+}
+
 export class InlineReads {
   /** How many rows may be read between `begin` and `end`. It doubles while reads are fast. */
   batchRows = 1;
