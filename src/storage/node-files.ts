@@ -20,7 +20,7 @@
  * append that would reach into zeros that are still being written waits for them.
  */
 
-import { closeSync, constants, openSync, read, readSync, write, writeSync } from 'node:fs';
+import { closeSync, constants, openSync, read, readSync, writeSync, writev } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { JobScheduler } from '../runtime/jobs/scheduler.js';
@@ -231,12 +231,28 @@ function zeros(bytes: number): Buffer {
 }
 
 /** Writes the chunks one after another. A caller that needs a single write must pass a single chunk. */
-async function writeAll(handle: FileHandle, chunks: readonly Uint8Array[], position: number): Promise<void> {
-  let at = position;
-  for (const chunk of chunks) {
-    await writeChunk(handle, chunk, at);
-    at += chunk.length;
-  }
+/**
+ * Writes the chunks, continuing after short writes. A short write usually means that the disk is full, and the
+ * next write then reports the error. Uses the callback API with a single promise, because `FileHandle`
+ * allocates about a dozen objects per write.
+ */
+function writeAll(handle: FileHandle, chunks: readonly Uint8Array[], position: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const next = (rest: readonly Uint8Array[], at: number): void => {
+      if (rest.length === 0) return resolve();
+      writev(handle.fd, rest, at, (failure, bytesWritten) => {
+        if (failure !== null) reject(failure);
+        else next(chunksAfter(rest, bytesWritten), at + bytesWritten);
+      });
+    };
+    next(chunks, position);
+  });
+}
+
+function chunksAfter(chunks: readonly Uint8Array[], bytes: number): readonly Uint8Array[] {
+  for (let at = 0, skipped = bytes; at < chunks.length; skipped -= chunks[at++]!.length)
+    if (skipped < chunks[at]!.length) return [chunks[at]!.subarray(skipped), ...chunks.slice(at + 1)];
+  return [];
 }
 
 /** The synchronous version of `writeAll`. */
@@ -246,24 +262,6 @@ function writeAllSync({ fd }: FileHandle, chunks: readonly Uint8Array[], positio
     const end = at + chunk.length;
     while (at < end) at += writeSync(fd, chunk, chunk.length - (end - at), end - at, at);
   }
-}
-
-/**
- * Writes a chunk, continuing after short writes. A short write usually means that the disk is full, and the
- * next write then reports the error. Uses the callback API with a single promise, because `FileHandle`
- * allocates about a dozen objects per write.
- */
-function writeChunk(handle: FileHandle, chunk: Uint8Array, position: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const next = (done: number): void => {
-      if (done === chunk.length) return resolve();
-      write(handle.fd, chunk, done, chunk.length - done, position + done, (failure, bytesWritten) => {
-        if (failure !== null) reject(failure);
-        else next(done + bytesWritten);
-      });
-    };
-    next(0);
-  });
 }
 
 export async function readRange(
