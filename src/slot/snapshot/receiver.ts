@@ -56,7 +56,7 @@ const CHECKS_PER_TIMEOUT = 4;
 const WRITE_TIMEOUT_FACTOR = 6;
 
 /** Each batch costs two syncs, so it waits briefly for this many chunks. */
-const BATCH = { chunks: 8, waitMs: 50 };
+const BATCH = { chunks: 12, waitMs: 75 };
 
 export class SnapshotReceiver {
   bytes = 0;

@@ -229,7 +229,8 @@ export class ReadView {
       ([key, value]) =>
         [key.subarray(length), value[0] === ABSENT[0] ? undefined : value.subarray(1)] as const,
     );
-    const rows = overlay(live.rows, originals).filter(([key]) => key.compare(end) < 0);
+    const rows = overlay(live.rows, originals);
+    rows.length = 1 + rows.findLastIndex(([key]) => key.compare(end) < 0);
     return rows.length > count ? { rows: rows.slice(0, count), end: rows[count]![0] } : { rows, end };
   }
 

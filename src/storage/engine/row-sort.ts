@@ -95,7 +95,7 @@ class RowSorter {
 }
 
 /** Returns the indexes of the digits, sorted by their unsigned values. The sort is stable. */
-function sortedPlaces(digits: Int32Array): Int32Array {
+export function sortedPlaces(digits: Int32Array): Int32Array {
   let places = new Int32Array(digits.length);
   for (let at = 0; at < places.length; at++) places[at] = at;
   if (places.length < COUNTED_ROWS_MIN) return places.sort((a, b) => (digits[a]! >>> 0) - (digits[b]! >>> 0));

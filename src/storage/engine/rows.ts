@@ -134,11 +134,17 @@ export function overlay<Item>(
   isBackwards = false,
 ): KeyedItem<Item>[] {
   const merged: KeyedItem<Item>[] = [];
+  const compareAt = (place: number, key: Buffer): number =>
+    (isBackwards ? -1 : 1) * rows[place]![0].compare(key);
+  // If changes are rare, one comparison passes many rows.
+  const stride = Math.floor(Math.sqrt(rows.length / changes.length));
   let at = 0;
   for (const change of changes) {
+    while (stride > 1 && at + stride < rows.length && compareAt(at + stride, change[0]) <= 0)
+      for (const end = at + stride; at < end; at++) merged.push(rows[at]!);
     for (; at < rows.length; at++) {
-      const order = rows[at]![0].compare(change[0]);
-      if (isBackwards ? order < 0 : order > 0) break;
+      const order = compareAt(at, change[0]);
+      if (order > 0) break;
       if (order !== 0) merged.push(rows[at]!);
     }
     if (change[1] !== undefined) merged.push(change as KeyedItem<Item>);

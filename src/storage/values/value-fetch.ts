@@ -6,7 +6,8 @@
 import { Slicer } from '../../util/bytes.js';
 import type { Slab } from '../../util/slab.js';
 import { catchCorruption } from '../corruption.js';
-import { keyAt, ROW_HEADER_BYTES, Slabs } from '../engine/packed-batch.js';
+import { borrowKeyAt, keyAt, ROW_HEADER_BYTES, Slabs } from '../engine/packed-batch.js';
+import { sortedPlaces } from '../engine/row-sort.js';
 import { INLINE_BYTES_MAX } from '../file-reader.js';
 import { Block } from './block.js';
 import type { ValueLogDeps } from './options.js';
@@ -21,7 +22,7 @@ interface Gap {
 
 export class ValueFetch {
   readonly rows = new Slabs();
-  private readonly gaps: Gap[] = [];
+  private gaps: Gap[] = [];
 
   constructor(
     private readonly deps: Pick<ValueLogDeps, 'listener' | 'readInline'>,
@@ -40,8 +41,8 @@ export class ValueFetch {
 
   /** All reads are requested before anything is awaited, which keeps their files from being deleted. */
   fill(): Promise<unknown> {
+    this.gaps = inLogOrder(this.gaps);
     const { gaps } = this;
-    gaps.sort((a, b) => a.pointer.file - b.pointer.file || a.pointer.offset - b.pointer.offset);
     const pending: Promise<void>[] = [];
     for (let from = 0, to = 0; from < gaps.length; from = to) {
       to = this.endOfRun(from, INLINE_BYTES_MAX);
@@ -94,7 +95,7 @@ export class ValueFetch {
     if (to > from + 1) block.unpack();
     for (let gap = from; gap < to; gap++) {
       const { slab, at, pointer } = this.gaps[gap]!;
-      const key = keyAt(slab, at);
+      const key = borrowKeyAt(slab, at);
       slab.bytes.set(block.borrowValue(key, pointer), at + ROW_HEADER_BYTES + key.length);
     }
     return to;
@@ -111,7 +112,9 @@ export class ValueFetch {
     let to = from + 1;
     for (; to < gaps.length; to++) {
       const { pointer } = gaps[to]!;
-      const isAdjacent = pointer.file === file && pointer.offset <= endOf(gaps[to - 1]!.pointer);
+      const previous = gaps[to - 1]!.pointer;
+      const isAdjacent =
+        pointer.file === file && (pointer.offset === previous.offset || pointer.offset === endOf(previous));
       if (!isAdjacent || (pointer.offset > offset && endOf(pointer) - offset > bytesMax)) break;
     }
     return to;
@@ -120,6 +123,15 @@ export class ValueFetch {
 
 /** Holds the blocks of the latest synchronous read. */
 const scratch = new Slicer(Buffer.allocUnsafeSlow(INLINE_BYTES_MAX));
+
+/** The order only saves reads, so it may be imperfect: each place in the log is reduced to 32 bits, for a radix sort. */
+function inLogOrder(gaps: Gap[]): Gap[] {
+  if (gaps.length < 2) return gaps;
+  const places = sortedPlaces(
+    new Int32Array(gaps.map(({ pointer }) => (pointer.file << 22) + (pointer.offset >>> 5))),
+  );
+  return gaps.map((_, at) => gaps[places[at]!]!);
+}
 
 function endOf({ offset, blockBytes }: ValuePointer): number {
   return offset + blockBytes;
