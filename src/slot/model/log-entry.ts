@@ -31,7 +31,7 @@ export const ENTRY_VERSION = 1;
 const ENTRY_VERSION_WITH_RECEIPTS = 2;
 
 /**
- * No more commands are added to an entry once it has this many arguments, which take about two milliseconds to apply. Its
+ * No other client's commands are added to an entry once it has this many arguments, which take about two milliseconds to apply. Its
  * clients can then send their next commands while later entries are being applied.
  */
 export const ENTRY_ARGUMENTS_TARGET = 512;

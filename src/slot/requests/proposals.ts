@@ -36,6 +36,9 @@ import { checkWatchedKeys } from './watch-check.js';
 import { WriteFences } from './write-fences.js';
 import { WriteThrottle } from './write-throttle.js';
 
+/** One client gains nothing from the early replies of small entries, so its pipeline is cut only at this size. */
+const PIPELINE_ARGUMENTS_TARGET = 8 * ENTRY_ARGUMENTS_TARGET;
+
 export class Proposals<R> implements ClockEntryProposer {
   readonly fences = new WriteFences();
   /** True if the first queued write has to wait until an earlier entry is applied. */
@@ -119,14 +122,17 @@ export class Proposals<R> implements ClockEntryProposer {
     const size = this.batchSize;
     size.bytes = ENTRY_HEADER_BYTES_MAX;
     size.argumentCount = 0;
+    let previous: PendingWrite<R> | undefined;
     return this.requests.takeQueued((write, position) => {
       if (write.watchExpiresAtMs !== undefined && !this.decideWatch(write, position)) return false;
       const { request } = write;
       const { body } = request;
       const bodyBytes = maxEncodedBytes(body) + maxBytesOfReceipts(request);
+      const isPipelined = write.sessionOrder === previous?.sessionOrder;
+      previous = write;
       const isFull =
         size.bytes >= entryBytesTarget ||
-        size.argumentCount >= ENTRY_ARGUMENTS_TARGET ||
+        size.argumentCount >= (isPipelined ? PIPELINE_ARGUMENTS_TARGET : ENTRY_ARGUMENTS_TARGET) ||
         this.throttle.isEntryFull(size);
       // Stay within Raft's size limit, so that one large command does not get the other commands in its entry
       // rejected.
