@@ -24,6 +24,7 @@ import type { GrpcTransport } from '../rpc/transport/grpc-transport.js';
 import type { PeerTransport } from '../rpc/transport/transport.js';
 import { type Env, pause, silentLog } from '../runtime/env.js';
 import { monitorGarbage, SMALL_NODE_BYTES_MAX } from '../runtime/memory/garbage-monitor.js';
+import { adjustHeapGrowth } from '../runtime/memory/heap-growth.js';
 import { memoryLimits } from '../runtime/memory-limit.js';
 import { openProcessDirectory, waitForStopSignal } from '../runtime/process.js';
 import { awakeMs, cachedAwakeMs, systemEnv } from '../runtime/system-env.js';
@@ -167,9 +168,11 @@ export async function runNode(
     throw error;
   }
   env.log.info('node started', { port: nodeProcess.ports.resp, clusterPort: nodeProcess.ports.cluster });
+  const heapGrowth = adjustHeapGrowth(env);
   const garbageMonitor = monitorGarbage(env, nodeMemoryBytes(memoryLimits(), config.memoryPercent));
   await stopped;
   garbageMonitor?.cancel();
+  heapGrowth.cancel();
   env.log.info('node is shutting down');
   await nodeProcess.stop();
   await directory.close();

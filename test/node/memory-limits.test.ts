@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { logMemoryBytesLimit } from '../../src/node/config/config.js';
 import { heapShortfallBytes, tableLimits, writeBufferBytes } from '../../src/node/config/memory-limits.js';
 import { monitorGarbage } from '../../src/runtime/memory/garbage-monitor.js';
+import { heapGrowthPercent } from '../../src/runtime/memory/heap-growth.js';
 import { run } from '../../testkit/child.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
@@ -69,5 +70,15 @@ test('resident memory near the limit takes up to a quarter of the root from the 
     await clock.pass(100);
     monitor.cancel();
     assert.equal(env.memory.root.usedBytes, overheadMib * MIB);
+  }
+});
+
+test('the heap grows faster between collections only within the size of the pool', () => {
+  const pool = 1024 * MIB;
+  const tightPercent = heapGrowthPercent(pool, pool);
+  assert.ok(heapGrowthPercent(100 * MIB, pool) > tightPercent);
+  for (let bytes = MIB; bytes < 2 * pool; bytes += MIB) {
+    const percent = heapGrowthPercent(bytes, pool);
+    assert.ok(percent === tightPercent || bytes * (1 + percent / 100) <= pool, `${bytes} bytes`);
   }
 });
