@@ -230,7 +230,6 @@ function zeros(bytes: number): Buffer {
   return zeroBytes.subarray(0, bytes);
 }
 
-/** Writes the chunks one after another. A caller that needs a single write must pass a single chunk. */
 /**
  * Writes the chunks, continuing after short writes. A short write usually means that the disk is full, and the
  * next write then reports the error. Uses the callback API with a single promise, because `FileHandle`
