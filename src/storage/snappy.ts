@@ -124,8 +124,8 @@ function compressFragment(length: number, predictsMatches: boolean): number {
 }
 
 /**
- * Rows often have the same layout, so a match tends to resume where its source was followed by one. Returns that
- * position, or 0. Skipping to it saves searching the hashes and ids in between.
+ * Returns the position of the first recent match after `sourceEnd`, or 0. If rows have the same layout, the current row
+ * matches at the corresponding position too, so the hashes and ids in between need not be searched.
  */
 function predictMatch(matches: number, sourceEnd: number): number {
   let next = 0;

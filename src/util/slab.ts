@@ -27,7 +27,7 @@ export class Slab {
       const out = target.words;
       const last = length - 4;
       let at = 0;
-      // V8 checks both views once for each iteration.
+      // The loop is unrolled, because V8 checks both views in each iteration.
       for (; at + 16 <= length; at += 16) {
         out.setInt32(to + at, input.getInt32(from + at, true), true);
         out.setInt32(to + at + 4, input.getInt32(from + at + 4, true), true);

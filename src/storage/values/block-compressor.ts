@@ -3,7 +3,10 @@ import { compressSnappy, storeAsSnappy } from '../snappy.js';
 
 /** After `blocksMin` blocks in a row have not shrunk to `ratio`, only some small blocks are compressed, until one does. */
 const INCOMPRESSIBLE = { ratio: 0.95, blocksMin: 32, retryBlocks: 8 };
-/** One of `trialBlocks` blocks is compressed in both ways. Matches are predicted while that costs at most `ratio`. */
+/**
+ * One block in `trialBlocks` is compressed with and without match prediction. The others use prediction while its output is
+ * at most `ratio` times as large.
+ */
 const PREDICTION = { ratio: 1.01, trialBlocks: 32, decay: 7 / 8 };
 /** A larger block always gets the full effort. */
 const SMALL_BLOCK_BYTES = 8 * 1024;
