@@ -1,15 +1,3 @@
-/**
- * Crash-point testing: runs a short scripted scenario many times, and crashes it at a different I/O operation
- * each time.
- *
- * An effect is a file operation, an engine operation or a sent message. A first run counts the scenario's
- * effects. Each later run crashes at effect k, either on the machine that performs it or on all machines.
- * Afterward, `verifyFinalState` requires that no acknowledged write is lost and that the replicas are
- * identical, also after one more power failure.
- *
- * In `BASIC_OPERATIONS`, three nodes start and elect leaders, clients write, keys expire, the nodes
- * checkpoint, the table is flushed and written again, and one node restarts.
- */
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import type { Scenario } from './scenario.js';
 import { SimClient } from './sim-client.js';
@@ -222,7 +210,8 @@ export const FAULT_FREE_SCENARIO: Scenario = {
         quiesceAfterMs: Number.POSITIVE_INFINITY,
       },
       entryBytesTarget: 64 * KIB,
-      outstandingRequestsMax: 1000,
+      // As with the default settings, one client's pipeline always fits.
+      outstandingRequestsMax: 2 * DEFAULT_CONNECTION_LIMITS.requestsInFlightMax,
       requestTimeoutMs: 1000,
       readRoundsMax: 2,
       logTailBytes: 1024 * KIB * KIB,

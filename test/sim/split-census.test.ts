@@ -24,7 +24,8 @@ for (const restarts of [false, true])
       const client = cluster.connect();
       const random = seededRandom(1);
       const names = new Set(Array.from({ length: KEYS }, (_, at) => `key${2 * at}`));
-      await client.run(...[...names].map((name) => `SET ${name} v`));
+      const loaded = await client.run(...[...names].map((name) => `SET ${name} v`));
+      assert.deepEqual(new Set(loaded), new Set(['OK']));
       for (const list of LISTS)
         await client.run(`RPUSH old${list} ${ELEMENTS.join(' ')}`, `RENAME old${list} ${list}`);
       if (restarts) await cluster.crash(2);

@@ -209,6 +209,26 @@ test('a replica stops applying at an entry with a newer feature level', async ()
   assert.deepEqual([leader.slot.appliedPosition.index, group.replies], [applied, []]);
 });
 
+test("one client's pipeline gets larger entries than the writes of many clients", async () => {
+  const writes = 2000;
+  const countEntries = async (sessions: number) => {
+    const raft = { ...SETTINGS.raft, proposalBytesMax: 1 << 20 };
+    const group = new GroupHarness(1, {
+      ...SETTINGS,
+      raft,
+      entryBytesTarget: 1 << 20,
+      outstandingRequestsMax: writes,
+    });
+    const leader = await group.elect();
+    const before = commandEntries(leader).length;
+    for (let at = 0; at < writes; at++)
+      group.submit(leader, 'write', `set k${at} 1`, { session: `${at % sessions}` });
+    while (group.replies.length < writes) await group.settle();
+    return commandEntries(leader).length - before;
+  };
+  assert.deepEqual([await countEntries(1), await countEntries(50)], [2, 12]);
+});
+
 test('only requests beyond the limit are rejected as busy', async () => {
   const group = new GroupHarness(1, { ...SETTINGS, outstandingRequestsMax: 3 });
   const leader = await group.elect();
