@@ -16,7 +16,7 @@ const SLAB_SIZES = [1024, 4096, 16 * 1024, 64 * 1024, SLAB_BYTES_MAX];
  * of its own.
  */
 export const ADDRESS_SCALE = SLAB_BYTES_MAX;
-const FREE_SLABS_MAX = 64;
+const KEPT_SLABS_MAX = 64;
 export const ROW_HEADER_BYTES = 8;
 const DELETED = -1;
 const PREFETCHED_ROWS = 32;
@@ -24,10 +24,26 @@ const CACHE_LINE_BYTES = 64;
 const NO_ROWS = new Slab(Buffer.alloc(0));
 
 /**
- * The released buffers of each size. A buffer lives long enough to be promoted, and V8 would let 64 MiB of dead ones
- * accumulate, and then collect the whole heap.
+ * The released buffers of one size. A buffer lives long enough to be promoted, and V8 would let 64 MiB of dead ones
+ * accumulate, and then collect the whole heap. Even those that are not worth keeping are therefore reused until it does.
  */
-const freeSlabs = new Map(SLAB_SIZES.map((size) => [size, [] as Slab[]]));
+class FreeSlabs {
+  private readonly kept: Slab[] = [];
+  private readonly surplus: WeakRef<Slab>[] = [];
+
+  add(slab: Slab): void {
+    if (this.kept.length < KEPT_SLABS_MAX) this.kept.push(slab);
+    else this.surplus.push(new WeakRef(slab));
+  }
+
+  take(): Slab | undefined {
+    let slab = this.kept.pop();
+    while (slab === undefined && this.surplus.length > 0) slab = this.surplus.pop()!.deref();
+    return slab;
+  }
+}
+
+const freeSlabs = new Map(SLAB_SIZES.map((size) => [size, new FreeSlabs()]));
 
 /** An append-only list of buffers, none of which shares its memory. Bytes never move once they are written. */
 export class Slabs {
@@ -51,7 +67,7 @@ export class Slabs {
     if (last !== undefined) this.lengths.push(this.used);
     const wanted = Math.max(bytes, Math.min(SLAB_BYTES_MAX, 1 + (last?.bytes.length ?? 0)));
     const size = SLAB_SIZES.find((candidate) => candidate >= wanted) ?? bytes;
-    const slab = freeSlabs.get(size)?.pop() ?? new Slab(Buffer.allocUnsafeSlow(size));
+    const slab = freeSlabs.get(size)?.take() ?? new Slab(Buffer.allocUnsafeSlow(size));
     all.push(slab);
     this.earlierBytes += this.used;
     this.used = 0;
@@ -60,10 +76,7 @@ export class Slabs {
 
   /** Empties the list, and lets others reuse its buffers. No slice of them may be used afterward. */
   release(): void {
-    for (const slab of this.all.splice(0)) {
-      const free = freeSlabs.get(slab.bytes.length);
-      if (free !== undefined && free.length < FREE_SLABS_MAX) free.push(slab);
-    }
+    for (const slab of this.all.splice(0)) freeSlabs.get(slab.bytes.length)?.add(slab);
     this.lengths.length = 0;
     this.earlierBytes = 0;
     this.used = 0;
