@@ -332,5 +332,5 @@ for (const size of [1, 3])
   });
 
 test('the default target of inline reads falls as the number of cores rises', () => {
-  assert.deepEqual([1, 2, 4, 7, 8, 64].map(inlineReadMicrosFor), [240, 240, 120, 68, 60, 60]);
+  assert.deepEqual([1, 2, 4, 7, 12, 64].map(inlineReadMicrosFor), [360, 360, 180, 102, 60, 60]);
 });

@@ -27,8 +27,8 @@ const CACHED_EXCESS_MS_MAX = 0.25;
 /** Counting the disk reads takes a system call. */
 const DISK_SAMPLE_MS = 2;
 
-/** The page cache meets the first of these targets, and a local SSD the second. */
-const TARGET_MICROS = { manyCores: 60, twoCores: 240 };
+/** The page cache meets the first of these targets, and a local SSD the second, even if it reads both a pointer and its value. */
+const TARGET_MICROS = { manyCores: 60, twoCores: 360 };
 
 /** Returns the default target. Waiting for a fast disk takes half the CPU time of an asynchronous read, which matters with few cores. */
 export function inlineReadMicrosFor(cores: number): number {
