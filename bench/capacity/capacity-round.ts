@@ -8,7 +8,7 @@ import { fillPageCache, withPageCacheLimit } from '../probes/page-cache.js';
 import type { Report } from '../report.js';
 import { type Clients, RANDOM_CONNECTIONS, type Throughput } from './clients.js';
 import { uniformKeys, zipfianKeys } from './distributions.js';
-import { type Server, settle } from './servers.js';
+import { type Server, settle, settleAfterLoad } from './servers.js';
 
 export const WORKLOADS = {
   read: { writeShare: 0, distribution: uniformKeys },
@@ -24,8 +24,6 @@ export type Phase = 'load' | Workload;
 
 /** What may happen to the server between the load and the workloads. */
 export const EVENTS = ['split', 'restart'] as const;
-/** An idle Talus node flushes LevelDB's memtable after two checkpoint intervals. */
-const REST_SECONDS = 12;
 
 export interface RoundPlan {
   readonly keys: number;
@@ -106,8 +104,7 @@ async function measureLoad(
   const writtenBefore = readWrittenBytes(pid);
   const finish = startPhase(pid, memory);
   const loaded = await clients.loadWithProbe(plan.keys);
-  await sleep(Math.min(REST_SECONDS, plan.settleSeconds) * 1000);
-  await settle(server, plan.settleSeconds);
+  await settleAfterLoad(server, plan.settleSeconds);
   return {
     ...finish(loaded),
     longestReadMs: loaded.longestReadMs,

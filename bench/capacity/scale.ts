@@ -15,7 +15,7 @@ import { fetchSlots } from '../servers/cluster-queries.js';
 import { Clients, Failures, RANDOM_CONNECTIONS, type Throughput } from './clients.js';
 import { Dataset, KILOBYTE_STRINGS, LOAD_COMMANDS } from './dataset.js';
 import { sampleKeys, uniformKeys } from './distributions.js';
-import { exitOnSignals, settle, TalusServer } from './servers.js';
+import { exitOnSignals, settleAfterLoad, TalusServer } from './servers.js';
 
 const THROUGHPUT_RATIO_MIN = 0.7;
 /** Memory usage counts as unchanged up to this ratio. */
@@ -156,7 +156,7 @@ async function measure(report: Report, plan: Plan, nodes: readonly SizedNode[]):
   const loads = await alternate('load', 1, ({ clients, keys }, round) =>
     clients.load({ from: keys - keysLeft(round), to: keys - keysLeft(round + 1) }),
   );
-  for (const { server } of nodes) await server.takeTurn(() => settle(server, plan.settleSeconds));
+  for (const { server } of nodes) await server.takeTurn(() => settleAfterLoad(server, plan.settleSeconds));
   const read = (node: SizedNode): Promise<Throughput> => measureReads(plan, node);
   const reads = await alternate('read', 1, read);
   const betterCachedReads =

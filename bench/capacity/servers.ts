@@ -1,6 +1,7 @@
 /** The servers of the capacity benchmarks. Each starts with an empty temporary directory. */
 
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { ChildProcesses } from '../../src/cli/start/child-processes.js';
 import { TALUS } from '../../testkit/admin.js';
@@ -48,6 +49,15 @@ export function exitOnSignals(): void {
 /** Waits for background work such as compaction to finish, but no longer than `secondsMax`. */
 export function settle({ pid }: Pick<Server, 'pid'>, secondsMax: number): Promise<boolean> {
   return waitUntilIdle([pid], IDLE_POLL_MS, secondsMax * 1000);
+}
+
+/** An idle Talus node flushes LevelDB's memtable after two checkpoint intervals, which may start further compactions. */
+const REST_SECONDS = 12;
+
+/** Like `settle`, and also waits for the work that only begins once the server is idle. */
+export async function settleAfterLoad(server: Pick<Server, 'pid'>, secondsMax: number): Promise<void> {
+  await sleep(Math.min(REST_SECONDS, secondsMax) * 1000);
+  await settle(server, secondsMax);
 }
 
 /** A cluster under `talus start`. As a `Server`, it stands for its first node. */
