@@ -9,6 +9,8 @@ import { seededRandom } from '../../src/runtime/random.js';
 import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
 import { stateRange } from '../../src/slot/model/key-encoding.js';
 import type { BodyLimits } from '../../src/slot/model/value-body.js';
+import { ROW_LAYOUT } from '../../src/slot/state/row-layout.js';
+import type { WriteOptions } from '../../src/storage/engine/engine.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
 import { show } from '../commands/harness.js';
 import { withTextReplies } from '../commands/text-machine.js';
@@ -92,6 +94,33 @@ test('a partially written state is garbage collected after a power loss, even if
     const left = await harness.tasks.until(readAllRows(harness.engine, everything));
     assert.deepEqual(left, [], `power loss after ${crashAfter} batches`);
   }
+});
+
+test('a checkpoint that claims to only insert replaces no stored value', async () => {
+  const random = seededRandom(1);
+  const harness = new StateHarness(random, LIMITS, testMachine);
+  await harness.open(SETTINGS);
+  const { engine } = harness;
+  const write = engine.write.bind(engine);
+  let insertedRows = 0;
+  engine.write = async (batch, options: WriteOptions) => {
+    if (options.isInsertOnly) {
+      const keys = [...batch].map(({ key }) => key).filter(ROW_LAYOUT.isSeparable);
+      assert.deepEqual((await engine.getMany(keys)).filter(Boolean), []);
+      insertedRows += keys.length;
+    }
+    return write(batch, options);
+  };
+  const commands = ['set $ v', 'del $', 'del $ $', 'rename $ $', 'copy $ $', 'setrange $ 200 v', 'sadd $ $'];
+  for (let step = 0; step < 600; step++) {
+    await append(
+      harness,
+      commands[random.below(commands.length)]!.replaceAll('$', () => `k${random.below(9)}`),
+    );
+    if (random.below(2) === 0) await harness.tasks.until(harness.checkpointer.runRound());
+    if (random.below(4) === 0) harness.state.evict(0);
+  }
+  assert.ok(insertedRows > 10, `${insertedRows} rows`);
 });
 
 /**

@@ -22,7 +22,7 @@
  * `Checkpointer` decides which slots share a batch.
  */
 
-import type { Engine, EngineBatch, EngineWrite } from '../../storage/engine/engine.js';
+import type { Engine, EngineBatch, EngineWrite, WriteOptions } from '../../storage/engine/engine.js';
 import { invariant } from '../../util/assert.js';
 import { u32 } from '../../util/bytes.js';
 import { metaKey, nodeKey } from '../model/key-encoding.js';
@@ -70,6 +70,15 @@ export class RootSwitch implements EngineBatch {
     private readonly extraWrites: readonly EngineWrite[],
     private readonly bytesMax: number,
   ) {}
+
+  get options(): WriteOptions {
+    const layers = this.replicas.map(({ frozen }) => frozen);
+    return {
+      sync: true,
+      isUnsorted: layers.some(({ packed }) => packed.size > 0),
+      isInsertOnly: layers.every(({ mayReplaceRecords, pages }) => !mayReplaceRecords && pages.size === 0),
+    };
+  }
 
   *[Symbol.iterator](): Iterator<EngineWrite> {
     for (const part of this.parts()) yield* part;

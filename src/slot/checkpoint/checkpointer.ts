@@ -480,8 +480,7 @@ export class Checkpointer {
       [...this.ids.counterWrites(), ...markerDeletes, ...extraWrites],
       bytesMax,
     );
-    const isUnsorted = frozenSlots.some(({ frozen }) => frozen.packed.size > 0);
-    await engine.write(rootSwitch, { sync: true, isUnsorted });
+    await engine.write(rootSwitch, rootSwitch.options);
     // Notify the slots immediately, so that no reader is given a previous stored state, which may soon be
     // garbage collected.
     for (const { slot, frozen, meta } of frozenSlots) slot.onCheckpointed(meta, frozen.stateId);

@@ -181,7 +181,8 @@ export class SnapshotReceiver {
     for (const chunk of chunks)
       for (const { key, value } of this.rows.add(chunk))
         batch.push({ kind: 'put', key: keyInState(stateId, key), value });
-    if (batch.length > 0) await this.deps.engine.write(batch, { sync: true, whenFull: 'reject' });
+    if (batch.length > 0)
+      await this.deps.engine.write(batch, { sync: true, whenFull: 'reject', isInsertOnly: true });
     this.written = sequence;
     this.lastProgressMs = this.deps.env.monotonicMs();
     this.acknowledge();

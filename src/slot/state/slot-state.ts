@@ -298,6 +298,7 @@ export class SlotState {
     const cached = this.write(name, record, previous);
     this.keys += (record === undefined ? 0 : 1) - (previous?.record === undefined ? 0 : 1);
     if (previous?.record === undefined) this.cachedRecords.addToNextFilter(name);
+    else this.buffer.active.mayReplaceRecords = true;
     this.longestLived.onKeyChanged(cached.name, record);
     const dueMs = nextExpiryOf(record);
     if (dueMs !== undefined) {

@@ -122,6 +122,8 @@ export interface WriteOptions {
   readonly whenFull?: 'reject';
   /** Asks the storage thread to sort the rows, because they are written and scanned faster in key order. */
   readonly isUnsorted?: boolean;
+  /** Tells the value log that none of its values is replaced or deleted, so that it need not look for garbage. */
+  readonly isInsertOnly?: boolean;
   /** Tells the tree whether it holds values that belong in the value log. By default, the previous answer stands. */
   readonly hasLargeValues?: boolean;
 }

@@ -90,10 +90,9 @@ export class GarbageSurvey {
   }
 
   private get checksEarned(): number {
-    const { rows, bulkRows, logBytes } = this.writer.written;
-    return (
-      (rows - bulkRows) / ROWS_PER_CHECK + (logBytes / this.settings.sampleBytes) * CHECKS_PER_NEW_SAMPLE
-    );
+    const { rows, bulkRows, logBytes, insertedLogBytes } = this.writer.written;
+    const newSamples = (logBytes - insertedLogBytes) / this.settings.sampleBytes;
+    return (rows - bulkRows) / ROWS_PER_CHECK + newSamples * CHECKS_PER_NEW_SAMPLE;
   }
 
   /** Makes the next step start a new cycle. */

@@ -31,8 +31,8 @@ const SLICE_BYTES = 128 * 1024;
 const BULK_ROWS_MIN = 1024;
 
 export class ValueWriter {
-  /** The number of rows and of log bytes written since the engine was opened. */
-  readonly written = { rows: 0, bulkRows: 0, logBytes: 0 };
+  /** What has been written since the engine was opened. The rows of batches that only insert are not counted. */
+  readonly written = { rows: 0, bulkRows: 0, logBytes: 0, insertedLogBytes: 0 };
   /** Incremented each time a batch has been written to the tree. */
   version = 0;
   private unsampledBytes = 0;
@@ -72,7 +72,9 @@ export class ValueWriter {
   async write(batch: EngineBatch, options: Omit<WriteOptions, 'sync'>): Promise<void> {
     const logged = this.isSeparating ? await this.appendValues(batch) : undefined;
     const rows = logged ?? (await this.keepValuesInTree(batch));
+    if (options.isInsertOnly) this.written.insertedLogBytes += this.appendedBytes;
     await this.writeTree(rows, options);
+    if (options.isInsertOnly) return;
     this.written.rows += rows.rowCount;
     this.written.bulkRows += Math.max(0, rows.loggedRowCount - BULK_ROWS_MIN);
   }

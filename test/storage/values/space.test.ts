@@ -69,6 +69,19 @@ test('the garbage estimate is near the truth, and survives a restart', async () 
   }
 });
 
+test('inserted rows are not surveyed until something is deleted', async (context) => {
+  const { disk, engine } = await loaded();
+  await reclaim(engine, 'all');
+  const lookups = context.mock.method(disk.memory, 'getMany').mock;
+  await engine.write(putRows(rowNumbers(ROWS, ROWS), seededRandom(3)), { ...SYNCED, isInsertOnly: true });
+  await reclaim(engine, 'scheduled');
+  assert.equal(lookups.callCount(), 0);
+  const { logBytes } = disk;
+  await engine.write(deleteRows(rowNumbers(ROWS, ROWS)), SYNCED);
+  for (let round = 0; round < 3; round++) await reclaim(engine, 'scheduled');
+  assert.ok(disk.logBytes < 0.7 * logBytes, `${disk.logBytes} of ${logBytes} bytes are left`);
+});
+
 test('the log shrinks by itself after most rows are deleted', async () => {
   const { disk, engine } = await loaded();
   const { logBytes } = disk;

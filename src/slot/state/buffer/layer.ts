@@ -43,6 +43,8 @@ export class Layer {
   readonly records = new Memtable(RECORDS);
   /** False if `records` has no deletions. */
   mayHaveTombstones = false;
+  /** False if all records belong to new keys. */
+  mayReplaceRecords = false;
   /** If a key is in both tables of records, this one has its older version. */
   readonly packed = new PackedRecords();
   readonly pages = new Memtable(PAGES);
