@@ -42,7 +42,8 @@ export interface NodeFilesOptions {
   readonly jobs?: JobScheduler | undefined;
 }
 
-const ZEROS_AHEAD_BYTES = 1024 * 1024;
+/** Appends wait for the disk while zeros are written, so each write of them is small. */
+const ZEROS_AHEAD_BYTES = 256 * 1024;
 /**
  * Larger appends skip preallocation. They are limited by disk bandwidth, which writing zeros first would
  * halve.
@@ -281,7 +282,7 @@ export async function readRange(
 
 /**
  * Reads into `buffer` until it is full or the file ends, and returns the filled part. Uses the callback API for
- * the same reason as `writeChunk`.
+ * the same reason as `writeAll`.
  */
 function readFully({ fd }: FileHandle, offset: number, buffer: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
