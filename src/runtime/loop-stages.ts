@@ -11,6 +11,7 @@ export const STAGE = {
   proposals: 1,
   /** Raft's other work is done, and entries are applied. */
   raft: 2,
+  /** Reads run, and the keys of new entries are prefetched. */
   reads: 3,
 } as const;
 

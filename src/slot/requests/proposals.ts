@@ -16,6 +16,7 @@
  */
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import type { Raft } from '../../raft/raft.js';
+import { STAGE } from '../../runtime/loop-stages.js';
 import type { InternalCommand } from '../model/internal-commands.js';
 import {
   argumentCountOf,
@@ -183,7 +184,8 @@ export class Proposals<R> implements ClockEntryProposer {
       if (writes.length === 0) return true;
       this.requests.onAppended(result.index, result.term, writes);
       this.throttle.onProposed(result.index, this.batchSize);
-      if (this.slot.loader.expectsWrites) this.expectKeys(writes);
+      if (this.slot.loader.expectsWrites)
+        this.slot.env.stages.defer(() => this.expectKeys(result.index, writes), STAGE.reads);
       return true;
     }
     if (result.reason === 'tooLarge') {
@@ -194,9 +196,13 @@ export class Proposals<R> implements ClockEntryProposer {
     return false;
   }
 
-  /** Lets the engine read the entry's records while it is being committed. */
-  private expectKeys(writes: readonly PendingWrite<R>[]): void {
-    const { loader, stateMachine } = this.slot;
+  /**
+   * Lets the engine read the entry's records while it is being committed. This follows the log write, with which it
+   * would otherwise compete for a core.
+   */
+  private expectKeys(index: number, writes: readonly PendingWrite<R>[]): void {
+    const { applier, loader, stateMachine } = this.slot;
+    if (applier.index >= index) return;
     let count = 0;
     for (const { request } of writes) {
       if (request.body.kind === 'step') continue;
