@@ -107,8 +107,11 @@ export class ValueWriter {
     // The file is removed under the lock as well, so that the survey cannot write its row again.
     return this.exclusive(async () => {
       const isUnlisted = await this.tryWrite([{ kind: 'delete', key: fileKey(file.number) }]);
-      if (isUnlisted) await this.files.remove(file);
-      return isUnlisted;
+      if (!isUnlisted) return false;
+      // The file's samples are dead now, so the survey needs another cycle even if only inserts follow.
+      this.written.rows++;
+      await this.files.remove(file);
+      return true;
     });
   }
 

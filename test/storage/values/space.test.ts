@@ -8,7 +8,7 @@ import { ROW_LAYOUT } from '../../../src/slot/state/row-layout.js';
 import type { Engine } from '../../../src/storage/engine/engine.js';
 import { readAllRows } from '../../../src/storage/engine/rows.js';
 import type { ValueLogSettings } from '../../../src/storage/values/options.js';
-import { SAMPLE_ROWS } from '../../../src/storage/values/tree-rows.js';
+import { parseSampleRow, SAMPLE_ROWS } from '../../../src/storage/values/tree-rows.js';
 import {
   DATA_ROWS,
   deleteRows,
@@ -92,6 +92,16 @@ test('the log shrinks by itself after most rows are deleted', async () => {
   assert.ok(disk.logBytes < 0.25 * logBytes, `${disk.logBytes} of ${logBytes} bytes remain`);
   assert.ok(engine.stats!().collectedBytes >= logBytes - disk.logBytes);
   assert.deepEqual(await readModel(engine), expected);
+});
+
+test('the samples of collected files are deleted without further writes', async () => {
+  const { disk, engine } = await loaded();
+  await engine.write(deleteRows(randomRows(0.5)), SYNCED);
+  await reclaim(engine, 'all');
+  for (let round = 0; round < 5; round++) await reclaim(engine, 'scheduled');
+  const samples = await readAllRows(disk.tree, SAMPLE_ROWS);
+  const sampledBytes = samples.reduce((sum, row) => sum + parseSampleRow(...row).bytes, 0);
+  assertNear(sampledBytes / disk.logBytes, 1, 0.1);
 });
 
 test('overwriting all rows many times keeps the log below twice its size, and the samples bounded', async () => {
