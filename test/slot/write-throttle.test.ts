@@ -1,6 +1,7 @@
 /** Tests how a leader paces its writes under write pressure. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { WriteThrottle } from '../../src/slot/requests/write-throttle.js';
 import { keyNames, PoolHarness } from './pool-harness.js';
 
 /** Writes 50 new keys, which is about 3% of the slot's dirty data limit. Returns false if the write must wait. */
@@ -52,6 +53,30 @@ test('a leader whose checkpoint is stuck delays and then holds writes, serves re
   assert.deepEqual(group.replies, ['set held yes -> ok']);
   assert.equal(slot.writePressure(0), 0);
   assert.deepEqual(member.fatal, []);
+});
+
+test('short commands that rewrite large values get small entries, until they stop doing so', async (context) => {
+  const harness = await PoolHarness.create({ entryBytesTarget: 1 << 20, outstandingRequestsMax: 1000 });
+  const { group, member } = harness;
+  const proposed = context.mock.method(WriteThrottle.prototype, 'onProposed').mock;
+  const largestEntry = async (lines: readonly string[]) => {
+    proposed.resetCalls();
+    for (const line of lines) group.submit(member, 'write', line);
+    while (member.slot.requests.outstanding > 0) await group.clock.pass(1);
+    assert.deepEqual(
+      group.replies.splice(0).filter((reply) => !/-> (ok|1)$/.test(reply)),
+      [],
+    );
+    return Math.max(...proposed.calls.map((call) => call.arguments[1].argumentCount / 3));
+  };
+  const names = keyNames('large', 400);
+  for (const name of names) await largestEntry([`set ${name} ${'v'.repeat(60_000)}`]);
+  await group.clock.settle(member.checkpointer.runRound());
+  const expires = names.map((name) => `expire ${name} ${2 ** 45}`);
+  await largestEntry(expires.splice(0, 10));
+  assert.ok((await largestEntry(expires)) < 150);
+  await largestEntry(['set small v']);
+  assert.equal(await largestEntry(keyNames('set small ', 400)), 400);
 });
 
 test('the delay grows with the pressure', async () => {

@@ -17,6 +17,8 @@ import type { ServedSlot } from './served-slot.js';
 /** The cost of an entry is its size plus this much for each argument, which approximates the data that it makes dirty. */
 const ARGUMENT_COST_BYTES = 256;
 const UNAPPLIED_COST_MAX = 8 * 1024 * 1024;
+/** A short command may rewrite a large value. If entries dirty this many times their cost, the next ones are expected to. */
+const AMPLIFICATION = { min: 8, max: 256 };
 /** The rate at which a node admits entries at a pressure of one half. It falls to zero as the pressure approaches 1. */
 const BYTES_PER_MS_AT_HALF = 128 * 1024;
 /** No more commands are added to an entry that already delays the next one by this much. */
@@ -38,6 +40,9 @@ const costOf = ({ bytes, argumentCount }: EntrySize): number => bytes + argument
 export class WriteThrottle {
   private readonly unapplied = new Queue<{ readonly index: number; readonly cost: number }>();
   private unappliedCost = 0;
+  private amplification = 1;
+  /** `WriteBuffer.bytesAdded` when `unapplied` last shrank or was empty. */
+  private bytesAdded = 0;
   /** The cost of earlier entries that no delay has paid for yet, and the time at which it is forgiven. */
   private owedCost = 0;
   private owedUntilMs = 0;
@@ -50,10 +55,9 @@ export class WriteThrottle {
   /** Returns true if writes may be proposed now. Otherwise the slot is woken when it should ask again. */
   admits(): boolean {
     if (this.timer !== undefined) return false;
-    const { unapplied, slot } = this;
-    while ((unapplied.first?.index ?? Number.POSITIVE_INFINITY) <= slot.applier.index)
-      this.unappliedCost -= unapplied.shift()!.cost;
-    if (this.unappliedCost >= UNAPPLIED_COST_MAX) return this.wakeAfter(DELAY_MS_MIN);
+    const { slot } = this;
+    this.forgetApplied();
+    if (this.amplification * this.unappliedCost >= UNAPPLIED_COST_MAX) return this.wakeAfter(DELAY_MS_MIN);
     const { stats } = slot.shared;
     const pressure = slot.writePressure(this.unappliedCost);
     this.bytesPerMs = (BYTES_PER_MS_AT_HALF * (1 - pressure)) / pressure / (1 + stats.slotsDelayed);
@@ -67,7 +71,9 @@ export class WriteThrottle {
   }
 
   isEntryFull(size: EntrySize): boolean {
-    return costOf(size) >= ENTRY_DELAY_MS * this.bytesPerMs;
+    return (
+      this.amplification * costOf(size) >= Math.min(UNAPPLIED_COST_MAX, ENTRY_DELAY_MS * this.bytesPerMs)
+    );
   }
 
   onProposed(index: number, size: EntrySize): void {
@@ -87,6 +93,21 @@ export class WriteThrottle {
     this.unapplied.clear();
     this.unappliedCost = 0;
     this.owedCost = 0;
+  }
+
+  private forgetApplied(): void {
+    const { unapplied, slot } = this;
+    let cost = 0;
+    while ((unapplied.first?.index ?? Number.POSITIVE_INFINITY) <= slot.applier.index)
+      cost += unapplied.shift()!.cost;
+    this.unappliedCost -= cost;
+    if (cost === 0 && this.unappliedCost > 0) return;
+    const { bytesAdded } = slot.state.buffer;
+    if (cost > 0) {
+      const ratio = (bytesAdded - this.bytesAdded) / cost;
+      this.amplification = ratio < AMPLIFICATION.min ? 1 : Math.min(ratio, AMPLIFICATION.max);
+    }
+    this.bytesAdded = bytesAdded;
   }
 
   private wakeAfter(delayMs: number): false {

@@ -34,6 +34,7 @@ export class WriteBuffer implements BufferView {
   private writtenEpoch = 0;
   /** Counts the times that rows left the buffer. An engine read that began earlier may lack them. */
   private releases = 0;
+  private bytesEverFrozen = 0;
 
   constructor(stateId: number) {
     this.active = new Layer(stateId);
@@ -41,6 +42,11 @@ export class WriteBuffer implements BufferView {
 
   get bytes(): number {
     return this.active.bytes + (this.frozen?.bytes ?? 0);
+  }
+
+  /** Grows with the active layer, but does not shrink at a checkpoint. */
+  get bytesAdded(): number {
+    return this.bytesEverFrozen + this.active.bytes;
   }
 
   /** A layer that was frozen before the slot was flushed is still written, but no longer read. */
@@ -91,6 +97,7 @@ export class WriteBuffer implements BufferView {
     const { stateId, isEmpty } = this.active;
     invariant(this.frozen === undefined, 'write buffer was frozen twice', { stateId });
     this.frozenEpoch = this.epoch++;
+    this.bytesEverFrozen += this.active.bytes;
     this.frozen = new Layer(stateId);
     // An empty layer stays active, which keeps its snapshots valid.
     if (!isEmpty) [this.frozen, this.active] = [this.active, this.frozen];
