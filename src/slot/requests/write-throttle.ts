@@ -17,7 +17,7 @@ import type { ServedSlot } from './served-slot.js';
 /** The cost of an entry is its size plus this much for each argument, which approximates the data that it makes dirty. */
 const ARGUMENT_COST_BYTES = 256;
 const UNAPPLIED_COST_MAX = 8 * 1024 * 1024;
-/** A short command may rewrite a large value. If entries dirty this many times their cost, the next ones are expected to. */
+/** A short command may rewrite a large value. A ratio below `min` is ignored, and one above `max` is capped. */
 const AMPLIFICATION = { min: 8, max: 256 };
 /** The rate at which a node admits entries at a pressure of one half. It falls to zero as the pressure approaches 1. */
 const BYTES_PER_MS_AT_HALF = 128 * 1024;
@@ -40,6 +40,7 @@ const costOf = ({ bytes, argumentCount }: EntrySize): number => bytes + argument
 export class WriteThrottle {
   private readonly unapplied = new Queue<{ readonly index: number; readonly cost: number }>();
   private unappliedCost = 0;
+  /** The bytes that the latest applied entries made dirty, divided by their cost. The next entries are assumed to be alike. */
   private amplification = 1;
   /** `WriteBuffer.bytesAdded` when `unapplied` last shrank or was empty. */
   private bytesAdded = 0;
@@ -56,7 +57,7 @@ export class WriteThrottle {
   admits(): boolean {
     if (this.timer !== undefined) return false;
     const { slot } = this;
-    this.forgetApplied();
+    this.accountForApplied();
     if (this.amplification * this.unappliedCost >= UNAPPLIED_COST_MAX) return this.wakeAfter(DELAY_MS_MIN);
     const { stats } = slot.shared;
     const pressure = slot.writePressure(this.unappliedCost);
@@ -95,7 +96,7 @@ export class WriteThrottle {
     this.owedCost = 0;
   }
 
-  private forgetApplied(): void {
+  private accountForApplied(): void {
     const { unapplied, slot } = this;
     let cost = 0;
     while ((unapplied.first?.index ?? Number.POSITIVE_INFINITY) <= slot.applier.index)

@@ -25,7 +25,7 @@ const NO_ROWS = new Slab(Buffer.alloc(0));
 
 /**
  * The released buffers of one size. A buffer lives long enough to be promoted, and V8 would let 64 MiB of dead ones
- * accumulate, and then collect the whole heap. Even those that are not worth keeping are therefore reused until it does.
+ * accumulate, and then collect the whole heap. Those beyond `KEPT_SLABS_MAX` are held weakly, and reused until V8 frees them.
  */
 class FreeSlabs {
   private readonly kept: Slab[] = [];

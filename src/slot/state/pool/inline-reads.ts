@@ -27,7 +27,7 @@ const CACHED_EXCESS_MS_MAX = 0.25;
 /** Counting the disk reads takes a system call. */
 const DISK_SAMPLE_MS = 2;
 
-/** The page cache meets the first of these targets, and a local SSD the second, even if it reads both a pointer and its value. */
+/** `manyCores` allows for the page cache only. `twoCores` allows for reading both a pointer and its value from a local SSD. */
 const TARGET_MICROS = { manyCores: 60, twoCores: 360 };
 
 /** Returns the default target. Waiting for a fast disk takes half the CPU time of an asynchronous read, which matters with few cores. */
