@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- capacity`: compares one Talus node with Kvrocks on ten times more data than fits in
- * their caches. The systems run one after the other, and every round starts with an empty directory.
+ * their caches. Only one system runs at a time, and every round starts with empty directories.
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -11,6 +11,7 @@ import { formatMib } from '../probes/memory-monitor.js';
 import { quantile, Report, type Verdict } from '../report.js';
 import { saveRawResults, startTable } from '../results.js';
 import {
+  type Contender,
   EVENTS,
   type Phase,
   type PhaseResult,
@@ -133,15 +134,22 @@ async function runRounds(
 ): Promise<void> {
   const systems = [...starters].map(([name, start]) => ({ name, start, failures: new Failures() }));
   for (let round = 1; round <= rounds; round++) {
-    for (const { name, start, failures } of round % 2 === 1 ? systems : systems.toReversed()) {
-      report.line(`${shape}, ${plan.keys} keys, round ${round} of ${rounds}: ${TITLES[name]}`);
-      const server = await start();
-      try {
-        const clients = new Clients([server.address], dataset, failures);
-        results.get(name)!.push(await runRound(report, server, clients, plan));
-      } finally {
-        await server.stop();
+    report.line(`${shape}, ${plan.keys} keys, round ${round} of ${rounds}`);
+    const order = round % 2 === 1 ? systems : systems.toReversed();
+    const contenders: Contender[] = [];
+    try {
+      for (const { name, start, failures } of order) {
+        const server = await start();
+        contenders.push({
+          title: TITLES[name],
+          server,
+          clients: new Clients([server.address], dataset, failures),
+        });
       }
+      for (const [at, result] of (await runRound(report, contenders, plan)).entries())
+        results.get(order[at]!.name)!.push(result);
+    } finally {
+      for (const { server } of contenders) await server.stop();
     }
   }
   for (const { name, failures } of systems) failures.check(report, `${shape}, ${TITLES[name]}`);

@@ -28,6 +28,8 @@ export interface Server {
   readonly directory: string;
   /** Shuts the server down, and resolves when it serves reads again. */
   restart(): Promise<void>;
+  /** Resumes the server for the duration of `work`, and then suspends it together with its background work. */
+  takeTurn<Result>(work: () => Promise<Result>): Promise<Result>;
   /** Splits the data into two slots, if the server has slots. */
   split?(): Promise<void>;
   /** Stops the server and deletes its data. */
@@ -58,6 +60,18 @@ const REST_SECONDS = 12;
 export async function settleAfterLoad(server: Pick<Server, 'pid'>, secondsMax: number): Promise<void> {
   await sleep(Math.min(REST_SECONDS, secondsMax) * 1000);
   await settle(server, secondsMax);
+}
+
+async function runResumed<Result>(
+  pids: () => Iterable<number>,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  for (const pid of pids()) signal(pid, 'SIGCONT');
+  try {
+    return await work();
+  } finally {
+    for (const pid of pids()) signal(pid, 'SIGSTOP');
+  }
 }
 
 /** A cluster under `talus start`. As a `Server`, it stands for its first node. */
@@ -128,14 +142,8 @@ export class TalusServer implements Server {
     await Promise.race([this.startNode(1), retry(runAll, RESTART_TIMEOUT_MS, RESTART_POLL_MS)]);
   }
 
-  /** Resumes the processes for the duration of `work`, and then suspends them together with their background work. */
-  async takeTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    for (const pid of this.cluster.processes()) signal(pid, 'SIGCONT');
-    try {
-      return await work();
-    } finally {
-      for (const pid of this.cluster.processes()) signal(pid, 'SIGSTOP');
-    }
+  takeTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    return runResumed(() => this.cluster.processes(), work);
   }
 
   split(): Promise<void> {
@@ -204,6 +212,7 @@ async function startProgram(
     get pid() {
       return child.pid;
     },
+    takeTurn: (work) => runResumed(() => [child.pid], work),
     async restart() {
       await child.stop('SIGTERM');
       child = await start();
