@@ -15,13 +15,14 @@ import { runMove } from './capacity/move.js';
 import { runRebalance } from './capacity/rebalance.js';
 import { runReclaim } from './capacity/reclaim.js';
 import { runScale } from './capacity/scale.js';
-import { runSearch } from './capacity/search.js';
 import { runDashboard } from './clients/dashboard.js';
 import { runWaitingClients } from './clients/waiting-clients.js';
 import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
 import { runProfile } from './profile/profile.js';
 import { EXIT, type Verdict } from './report.js';
 import { updateReadme } from './results.js';
+import { runLargeVectors } from './search/large-vectors.js';
+import { runSearch } from './search/text.js';
 import { runVectors } from './search/vectors.js';
 import { runSoak } from './soak/soak.js';
 import { runColdCommands } from './storage/cold-commands.js';
@@ -75,7 +76,11 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   reclaim: [runReclaim, 'disk space after deletes, expiry, a flush and overwrites'],
   eviction: [runEviction, 'size and hit rate of a table with a size limit, compared with Redis'],
   'hit-rate': [runHitRate, 'hit rate for four key layouts and across a failover, compared with Redis'],
-  search: [runSearch, 'selective queries compared with reads, and the cost of indexing'],
+  search: [runSearch, 'text search, sorting and aggregation, compared with SQLite'],
+  'large-vectors': [
+    runLargeVectors,
+    'recall with filters on 500,000 vectors, through a failover, restart and split',
+  ],
   move: [runMove, 'the rate at which a replica of 5 GB moves between idle nodes'],
   rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
   backup: [runBackup, 'back up 10 GB under writes, through a split, a kill and an outage of the store'],

@@ -15,7 +15,7 @@ const compiled = join(dist, 'src');
 /** The last step of a build writes this file, so an interrupted build lacks it. */
 const lastOutput = join(dist, 'board', 'index.html');
 /** The compiler, the bundler, and the libraries that are bundled into the dashboard. */
-const TOOLS = ['typescript', 'esbuild', 'preact', 'uplot'];
+const TOOLS = ['typescript', 'esbuild', 'preact', 'uplot', 'wabt'];
 /** npm passes its options to scripts through the environment. These options override those that would misdirect a nested install. */
 const INSTALL_OPTIONS = [
   '--no-dry-run',
@@ -74,9 +74,9 @@ function buildWithTemporaryTools() {
   try {
     run(['npm', 'install', '--prefix', toolsDirectory, '--no-save', ...INSTALL_OPTIONS, ...tools], env);
     rmSync(dist, { recursive: true, force: true });
-    const generate = [process.execPath, join('bin', 'generate-proto-types.js')];
+    const generate = ['generate-proto-types.js', 'generate-kernel.js'].map((name) => [process.execPath, join('bin', name)]);
     const compile = ['tsc', '-p', 'tsconfig.package.json'];
-    build([generate, compile, ['npm', 'run', '-s', 'build:board']], env);
+    build([...generate, compile, ['npm', 'run', '-s', 'build:board']], env);
   } finally {
     rmSync(toolsDirectory, { recursive: true, force: true });
   }

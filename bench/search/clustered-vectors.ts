@@ -1,4 +1,5 @@
 /** A reproducible set of unit vectors from a mixture of Gaussian clusters, with exact nearest neighbors. */
+
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 export const DIMENSIONS = 384;
@@ -23,9 +24,9 @@ export function clusteredVectors(count: number, clusters: number, seed: number):
   });
 }
 
-function dot(a: Float32Array, b: Float32Array): number {
+export function dot(a: Float32Array, b: Float32Array): number {
   let sum = 0;
-  for (let at = 0; at < DIMENSIONS; at++) sum += a[at]! * b[at]!;
+  for (let at = 0; at < a.length; at++) sum += a[at]! * b[at]!;
   return sum;
 }
 

@@ -2,8 +2,8 @@
  * `npm run bench -- vectors`: recall@10 and query rate of KNN on an HNSW field, compared with VSIM on a Redis vector
  * set. Both are measured at several levels of effort, and the fastest levels that reach the recall are compared.
  */
+
 import { loadavg } from 'node:os';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { OptionValues, parseArgs } from '../arguments.js';
@@ -13,6 +13,7 @@ import { quantile, Report, type Verdict } from '../report.js';
 import { startTable } from '../results.js';
 import { type StandaloneRedis, startRedis } from '../servers/standalone-redis.js';
 import { clusteredVectors, DIMENSIONS, exactNeighbors } from './clustered-vectors.js';
+import { sendWrites, waitForMerges } from './load.js';
 
 const K = 10;
 const RECALL_MIN = 0.95;
@@ -21,7 +22,6 @@ const CLIENTS = 16;
 const QUERIES = 2000;
 const RECALL_QUERIES = 100;
 const ROUNDS = 3;
-const BUILD_MS_MAX = 300_000;
 
 type Command = readonly [name: string, ...args: Argument[]];
 
@@ -123,7 +123,7 @@ export async function runVectors(args: readonly string[]): Promise<Verdict> {
     );
     client.close();
     await Promise.all(products.map((product) => load(report, product, vectors)));
-    await waitForIndex(report, products[0], blobs[0]!, count);
+    await waitForMerges([products[0].pid]);
     const levels: Level[] = [];
     for (const product of products)
       for (const effort of product.efforts)
@@ -144,31 +144,9 @@ export async function runVectors(args: readonly string[]): Promise<Verdict> {
 }
 
 async function load(report: Report, product: Product, vectors: readonly Float32Array[]): Promise<void> {
-  const client = await PipelinedClient.open(product.port);
   const startMs = performance.now();
-  let at = 0;
-  await client.run(256, () =>
-    at < vectors.length ? command(...product.add(keyOf(at), bytesOf(vectors[at++]!))) : undefined,
-  );
-  client.close();
-  const errors = summarizeErrors([client]);
-  if (errors !== '') throw new Error(`${product.name} rejected vectors: ${errors}`);
+  await sendWrites(product.port, 0, vectors.length, (at) => product.add(keyOf(at), bytesOf(vectors[at]!)));
   report.line(`${product.name} loaded the vectors in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
-}
-
-/** The first query starts the build. Until it is done, queries are exact and take microseconds for each vector. */
-async function waitForIndex(report: Report, talus: Product, query: Buffer, count: number): Promise<void> {
-  const client = await PipelinedClient.open(talus.port);
-  const startMs = performance.now();
-  const send = (): Promise<number> => client.send(command(...talus.search(query, 10)));
-  const firstMs = await send();
-  while ((await send()) > count / 2000 && performance.now() - startMs < BUILD_MS_MAX) await sleep(2000);
-  client.close();
-  const buildSeconds = ((performance.now() - startMs) / 1000).toFixed(0);
-  report.line(
-    `Talus built its index within ${buildSeconds} s. The first query took ${firstMs.toFixed(0)} ms.`,
-  );
-  report.line(`Errors during the build: ${summarizeErrors([client]) || 'none'}`);
 }
 
 async function measureRecall(

@@ -1,6 +1,7 @@
 /** Executes the steps of `LoadCommand`, with which a restore fills a slot. Every step can be repeated. */
-import { decodeIndexRecord, encodeIndexRecord, withCatalog } from '../search/index/catalog.js';
-import { mapWithOneFault } from '../search/index/indexer.js';
+import { decodeIndexRecord, withCatalog } from '../search/index/catalog.js';
+import { mapWithOneFault } from '../search/index/document.js';
+import { adoptCatalog } from '../search/state/transitions.js';
 import type { LoadCommand } from '../slot/model/internal-commands.js';
 import { INDEX_RECORD } from '../slot/model/secondary-index.js';
 import type { View } from '../slot/model/txn.js';
@@ -85,8 +86,7 @@ function changeContents(txn: WriteTxn, { step, keys, values }: LoadCommand): voi
     case 'open': {
       const current = decodeIndexRecord(txn.internal(INDEX_RECORD));
       const { catalog } = decodeIndexRecord(values[0]);
-      if (catalog.version > current.catalog.version)
-        txn.putInternal(INDEX_RECORD, encodeIndexRecord(withCatalog(current, catalog, txn.size() > 0)));
+      if (catalog.version > current.catalog.version) adoptCatalog(txn, catalog, txn.size() > 0, () => true);
       return;
     }
     case 'putCode':

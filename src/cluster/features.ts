@@ -20,7 +20,8 @@
  *   metadata can be stored in a slot.
  * - Level 7: the commands and options of Redis 7.4; replica consistency checks; range checks when an entry is
  *   applied; the value log; exactly-once forwarding; size limits and eviction.
- * - Level 8: a more compact value log; corrections that change how an entry is applied or what nodes send to each other.
+ * - Level 8: a more compact value log; search indexes in segments;
+ *   corrections that change how an entry is applied or what nodes send to each other.
  */
 export const FEATURE_LEVEL = 8;
 
@@ -112,6 +113,8 @@ export const CORRUPT_REJECTION_LEVEL = 8;
 export const TABLE_RESTORE_LEVEL = 8;
 /** Slots store secondary indexes and run queries. */
 export const SEARCH_LEVEL = 7;
+/** From this level on, indexes consist of segments, and slots answer aggregations and long queries. */
+export const SEGMENTS_LEVEL = 8;
 /** Nodes below this level backfill every index, even one that was created with `SKIPINITIALSCAN`. */
 export const SKIP_INITIAL_SCAN_LEVEL = 8;
 /** From this level on, `FLUSHDB` in a cross-slot transaction also drops the indexes. */

@@ -1,4 +1,5 @@
 /** Reads the arguments of a search command as latin1 strings, with one character for each byte. */
+
 import { type Args, CommandError } from '../commands/core/command-spec.js';
 import { fromLatin1, toLatin1 } from '../util/bytes.js';
 
@@ -83,6 +84,11 @@ export class ArgumentReader {
     if (count > this.args.length - this.at)
       throw badArguments(option, 'Expected an argument, but none provided');
     return Array.from({ length: count }, () => this.text(option));
+  }
+
+  /** Returns the remaining arguments without consuming them. */
+  rest(): readonly string[] {
+    return this.args.slice(this.at).map(toLatin1);
   }
 
   unknownArgument(): CommandError {

@@ -10,36 +10,70 @@ import { type Args, CommandError } from '../commands/core/command-spec.js';
 import type { Reply } from '../resp/reply.js';
 import { type Env, pause } from '../runtime/env.js';
 import { Reservation } from '../runtime/memory/account.js';
-import { maxOf } from '../util/lists.js';
+import { maxOf, pushAll, sumOf } from '../util/lists.js';
 import { quote } from './arguments.js';
+import type { QueryOptions } from './commands/query-options.js';
 import { type Catalog, findIndex, signatureOf } from './index/catalog.js';
-import type { IndexDefinition } from './index/definition.js';
+import { findField, type IndexDefinition } from './index/definition.js';
 import {
+  DEFAULT_TIMEOUT_MS,
   encodeMessage,
   fromReply,
+  type Hit,
   type IndexRead,
   type IndexWrite,
+  type ListRequest,
+  type ListResult,
+  POSTING_TIMEOUT_MS,
   type QueryResult,
+  type ReadRequest,
+  requirePostingScorer,
   type SlotAnswer,
   type SlotInfo,
   type SlotQuery,
+  type SlotRead,
+  TIMEOUT_MESSAGE,
 } from './messages.js';
+import { findDeepPage } from './paging.js';
+import { HIT_BYTES } from './query/loading.js';
 import { byKnnDistance, hitOrder } from './query/ordering.js';
 import { parseQuery } from './query/parser.js';
 import type { Query } from './query/syntax.js';
+import type { QueryLimiter } from './query-limiter.js';
+import { sortInSteps } from './storage/sorting.js';
+import { timeSlices } from './storage/task.js';
 
 const ATTEMPTS_MAX = 20;
 /** The approximate size of the objects that represent a hit, from its arrival to the reply. */
-const HIT_BYTES = 600;
+const REPLY_HIT_BYTES = 600;
 const RETRY_PAUSE_MS = 10;
+
+/** From this offset on, the slots return only the hits near the page. */
+const DEEP_OFFSET = 256;
+
+/** Sends a message to one slot. A failure is an error reply. */
+type Ask = (message: Buffer) => Promise<Reply>;
+type RequestPlan = (index: IndexDefinition) => (slot: number, slotCount: number) => ReadRequest;
+
+/** What a node keeps for a table between commands. */
+export interface TableState {
+  catalog?: Catalog;
+  readonly limiter: QueryLimiter;
+}
 
 /** The node services that a search command uses, for one client and its selected table. */
 export interface SearchTable {
   readonly tableId: number;
   readonly env: Env;
   readonly user: string;
-  /** Sends a message to the table's first slot or to all of them. Rejects with a `CommandError` on any failure. */
-  send(kind: 'search' | 'index', to: 'first' | 'all', message: Buffer): Promise<readonly Reply[]>;
+  /** False while some nodes are too old for the requests that came with segments. */
+  readonly hasSegments: boolean;
+  /** Talks to the table's first slot or to all of them, and starts over if they are split or merged in the meantime. */
+  exchange<Result>(
+    kind: 'search' | 'index',
+    to: 'first' | 'all',
+    talk: (ask: Ask, slot: number, slotCount: number) => Promise<Result>,
+  ): Promise<readonly Result[]>;
   /** Throws if some nodes are too old to honor the option. */
   requireOption(name: string): void;
   /** Runs a single-key command as if the client had sent it. */
@@ -61,20 +95,40 @@ export function unknownIndex(name: string): CommandError {
 export class Coordinator {
   /** The memory of the command's results. `SearchService` releases it. */
   readonly memory: Reservation;
+  private deadlineMs: number | undefined;
 
-  /** `catalogs` is the node's cache of catalogs, by table id. */
   constructor(
     readonly table: SearchTable,
-    private readonly catalogs: Map<number, Catalog>,
+    private readonly state: TableState,
     /** The client's command. Absent for the node's own requests, to which no ACL rules apply. */
     private readonly command?: Args,
   ) {
     this.memory = new Reservation(table.env.memory.queries);
   }
 
+  /** Runs a query once those before it have made room. */
+  inTurn<Result>(
+    { timeoutMs, hasOwnTimeout }: Pick<QueryOptions, 'timeoutMs' | 'hasOwnTimeout'>,
+    query: () => Promise<Result>,
+  ): Promise<Result> {
+    const { env } = this.table;
+    const arrivedMs = env.monotonicMs();
+    const start = (): Promise<Result> => {
+      this.deadlineMs = (hasOwnTimeout ? arrivedMs : env.monotonicMs()) + timeoutMs;
+      return query();
+    };
+    return this.state.limiter.run(start, hasOwnTimeout ? timeoutMs : undefined);
+  }
+
+  get remainingMs(): number {
+    return this.deadlineMs === undefined
+      ? DEFAULT_TIMEOUT_MS
+      : Math.max(0, this.deadlineMs - this.table.env.monotonicMs());
+  }
+
   async readCatalog(): Promise<Catalog> {
     const [catalog] = await this.send<Catalog>('search', 'first', { kind: 'catalog' });
-    this.catalogs.set(this.table.tableId, catalog!);
+    this.state.catalog = catalog!;
     return catalog!;
   }
 
@@ -99,7 +153,7 @@ export class Coordinator {
   }
 
   private async copyCatalog(catalog: Catalog): Promise<void> {
-    this.catalogs.set(this.table.tableId, catalog);
+    this.state.catalog = catalog;
     await this.send('index', 'all', { kind: 'setCatalog', catalog });
   }
 
@@ -123,53 +177,110 @@ export class Coordinator {
   async info(
     name: string,
   ): Promise<{ readonly index: IndexDefinition; readonly slots: readonly SlotInfo[] }> {
-    const { index, results } = await this.readSlots<SlotInfo>(name, () => ({ kind: 'info' }));
+    const { index, results } = await this.readSlots<SlotInfo>(name, () => () => ({ kind: 'info' }));
     return { index, slots: results };
   }
 
-  /** Runs a query in every slot, and merges the hits. `plan` may be called several times. */
+  /** Runs a query in every slot, and returns the hits of its page. `plan` may be called several times. */
   async query(name: string, plan: (index: IndexDefinition) => SlotQuery): Promise<MergedResult> {
-    let [request, query] = [undefined as SlotQuery | undefined, undefined as Query | undefined];
-    const { index, results } = await this.readSlots<QueryResult>(name, (definition) => {
+    const { env, hasSegments } = this.table;
+    let request!: SlotQuery;
+    let query!: Query;
+    const isDeep = (): boolean =>
+      hasSegments && query.knn === undefined && (request.offset ?? 0) >= DEEP_OFFSET;
+    const toRead = (changes: Partial<SlotQuery>): ReadRequest => ({
+      kind: 'query',
+      query: {
+        ...request,
+        ...changes,
+        timeoutMs: hasSegments ? this.remainingMs : Math.min(this.remainingMs, POSTING_TIMEOUT_MS),
+      },
+    });
+    const first = await this.readSlots<QueryResult>(name, (definition) => {
       request = plan(definition);
       query = parseQuery(definition, request);
+      if (!hasSegments) requirePostingScorer(request);
       const sortName = request.sortBy?.name;
-      const names = query.distanceNames.concat(definition.fields.map((field) => field.name));
-      if (sortName !== undefined && !names.includes(sortName))
+      if (
+        sortName !== undefined &&
+        !query.distanceNames.includes(sortName) &&
+        findField(definition, sortName) === undefined
+      )
         throw new CommandError(`Property \`${quote(sortName)}\` not loaded nor in schema`);
-      return { kind: 'query', query: request };
+      return (_slot, slotCount) =>
+        toRead(isDeep() ? (slotCount === 1 ? {} : { offset: 0, limit: 0 }) : { offset: 0 });
     });
-    const [{ sortBy, limit }, { knn, distanceNames }] = [request!, query!];
-    let hits = results.flatMap((result) => result.hits);
-    this.memory.grow(hits.length * HIT_BYTES);
-    let total = results.reduce((sum, result) => sum + result.total, 0);
-    if (knn !== undefined) {
-      hits = hits.sort(byKnnDistance).slice(0, knn.k);
-      total = hits.length;
+    const { index } = first;
+    const [page, order, slices] = [
+      { offset: request.offset ?? 0, limit: request.limit },
+      hitOrder(index, request.sortBy, query.distanceNames),
+      timeSlices(env, 0),
+    ];
+    let { results } = first;
+    let hits: readonly Hit[] = results.flatMap((result) => result.hits);
+    if (query.knn !== undefined) {
+      hits = (await sortInSteps(hits, slices, byKnnDistance)).slice(0, query.knn.k);
+      results = [{ total: hits.length, hits, scoreMax: maxOf(hits.map(({ score }) => score)) }];
     }
-    if (knn === undefined ? results.length > 1 : sortBy !== undefined)
-      hits.sort(hitOrder(index, sortBy, distanceNames));
-    return { index, query: query!, total, hits: hits.slice(0, limit) };
+    if (!isDeep()) {
+      const isSorted = results.length === 1 && (query.knn === undefined || request.sortBy === undefined);
+      hits = (isSorted ? hits : await sortInSteps(hits, slices, order)).slice(page.offset, page.limit);
+    } else if (results.length > 1)
+      ({ results, hits } = await findDeepPage(
+        page,
+        order,
+        slices,
+        results,
+        async (windowOf, loadsDocuments) => {
+          this.memory.release();
+          const content = loadsDocuments ? {} : { loadsAll: false, load: [] };
+          return (
+            await this.readSlots<QueryResult>(name, () => (slot) => toRead({ ...windowOf(slot), ...content }))
+          ).results;
+        },
+      ));
+    const divisor = request.scorer === 'BM25STD.NORM' && maxOf(results.map(({ scoreMax = 0 }) => scoreMax));
+    if (divisor) hits = hits.map((hit) => ({ ...hit, score: hit.score / divisor }));
+    return { index, query, total: sumOf(results, ({ total }) => total), hits };
+  }
+
+  /** Returns the results of all slots, or undefined if some are too old for the request. */
+  async list<Item>(
+    name: string,
+    plan: (index: IndexDefinition) => ListRequest,
+  ): Promise<readonly ListResult<Item>[] | undefined> {
+    if (!this.table.hasSegments) return undefined;
+    const { results } = await this.readSlots<ListResult<Item> | null>(name, (index) => {
+      const request = { ...plan(index), timeoutMs: this.remainingMs };
+      return () => request;
+    });
+    return results.includes(null) ? undefined : (results as readonly ListResult<Item>[]);
   }
 
   private async readSlots<Result>(
     name: string,
-    plan: (index: IndexDefinition) => { kind: 'info' } | { kind: 'query'; query: SlotQuery },
+    plan: RequestPlan,
   ): Promise<{ readonly index: IndexDefinition; readonly results: readonly Result[] }> {
-    let cached = this.catalogs.get(this.table.tableId);
+    let cached = this.state.catalog;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++, cached = undefined) {
       const catalog = cached ?? (await this.readCatalog());
       let index: IndexDefinition;
-      let read: IndexRead;
+      let requestFor: ReturnType<RequestPlan>;
       try {
         index = this.requireIndex(catalog, name);
-        read = { ...plan(index), indexId: index.id, signature: signatureOf(catalog) };
+        requestFor = plan(index);
       } catch (error) {
         // The cached catalog may lack the index or a field.
         if (cached !== undefined && error instanceof CommandError) continue;
         throw error;
       }
-      const answers = await this.send<SlotAnswer<Result>>('search', 'all', read);
+      const answers = await this.table.exchange('search', 'all', (ask, slot, slotCount) =>
+        this.readSlot<Result>(ask, {
+          ...requestFor(slot, slotCount),
+          indexId: index.id,
+          signature: signatureOf(catalog),
+        }),
+      );
       const staleVersions = answers.flatMap((answer) =>
         'staleVersion' in answer ? [answer.staleVersion] : [],
       );
@@ -179,24 +290,47 @@ export class Coordinator {
     throw new CommandError('TRYAGAIN the indexes are being changed');
   }
 
+  /** Repeats the request until the slot has sent all parts of its result. */
+  private async readSlot<Result>(ask: Ask, read: SlotRead): Promise<SlotAnswer<Result>> {
+    const { env, hasSegments } = this.table;
+    const newId = (): number => env.random.u32() * 2 ** 20 + env.random.below(2 ** 20);
+    for (let [id, hits] = [newId(), [] as unknown[]]; ; ) {
+      const reply = requireMessage(
+        await ask(encodeMessage(hasSegments ? { ...read, call: { id, received: hits.length } } : read)),
+      );
+      const answer = fromReply<SlotAnswer<Partial<ListResult<unknown>> | null>>(reply);
+      if ('isLost' in answer) [id, hits] = [newId(), []];
+      else if (!('result' in answer) || answer.result?.hits === undefined)
+        return answer as SlotAnswer<Result>;
+      else {
+        this.memory.grow(
+          (reply.kind === 'bulk' ? reply.bytes : reply.text).length +
+            answer.result.hits.length * (read.kind === 'query' ? REPLY_HIT_BYTES : HIT_BYTES),
+        );
+        pushAll(hits, answer.result.hits);
+        if (!answer.hasMore) return { result: { ...answer.result, hits } as Result };
+      }
+      if (this.remainingMs === 0) throw new CommandError(TIMEOUT_MESSAGE);
+    }
+  }
+
   private repair(catalog: Catalog, newestVersion: number): Promise<void> {
     return newestVersion < catalog.version ? this.copyCatalog(catalog) : this.changeCatalog(() => undefined);
   }
 
-  private async send<Value>(
+  private send<Value>(
     kind: 'search' | 'index',
     to: 'first' | 'all',
     message: IndexRead | IndexWrite,
   ): Promise<readonly Value[]> {
-    const replies = await this.table.send(kind, to, encodeMessage(message));
-    return replies.map((reply) => {
-      if (reply.kind !== 'bulk' && reply.kind !== 'latin1')
-        throw new CommandError(reply.kind === 'error' ? reply.text : 'ERR unexpected reply from a slot');
-      if (message.kind === 'query')
-        this.memory.grow((reply.kind === 'bulk' ? reply.bytes : reply.text).length);
-      return fromReply<Value>(reply);
-    });
+    const bytes = encodeMessage(message);
+    return this.table.exchange(kind, to, async (ask) => fromReply<Value>(requireMessage(await ask(bytes))));
   }
+}
+
+function requireMessage(reply: Reply): Reply & { readonly kind: 'latin1' | 'bulk' } {
+  if (reply.kind === 'bulk' || reply.kind === 'latin1') return reply;
+  throw new CommandError(reply.kind === 'error' ? reply.text : 'ERR unexpected reply from a slot');
 }
 
 /**

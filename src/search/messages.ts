@@ -2,10 +2,14 @@
  * The messages between the node that coordinates a search command and the slots. They are JSON, in which keys,
  * values and names are latin1 strings. An `IndexWrite` is logged, so it is part of the disk format.
  */
+
+import { CommandError } from '../commands/core/command-spec.js';
 import { latin1, type Reply } from '../resp/reply.js';
 import type { ScanPosition } from '../slot/model/txn.js';
 import { fromLatin1, toLatin1 } from '../util/bytes.js';
+import type { ScorerName } from './engine/scorers.js';
 import type { Catalog } from './index/catalog.js';
+import type { Pattern } from './query/syntax.js';
 
 /** The reply is true if the write was applied. */
 export type IndexWrite = SetCatalog | BackfillStep | CleanupStep;
@@ -35,16 +39,50 @@ export interface CleanupStep {
   readonly rows: readonly string[];
 }
 
+export const DEFAULT_TIMEOUT_MS = 30_000;
+/** The postings of feature level 7 answer within one request, so this is shorter than the time after which a slot rejects it. */
+export const POSTING_TIMEOUT_MS = 4000;
+export const TIMEOUT_MESSAGE = 'Timeout limit was reached';
+
 /** The reply to `catalog` is the `Catalog`, and the reply to the others is a `SlotAnswer`. */
-export type IndexRead =
-  | { readonly kind: 'catalog' }
-  | ({ readonly signature: string; readonly indexId: number } & (
-      | { readonly kind: 'info' }
-      | { readonly kind: 'query'; readonly query: SlotQuery }
-    ));
+export type IndexRead = { readonly kind: 'catalog' } | SlotRead;
+
+export type SlotRead = ReadRequest & {
+  readonly signature: string;
+  readonly indexId: number;
+  readonly call?: Call;
+};
+
+export type ReadRequest = { readonly timeoutMs?: number } & (
+  | { readonly kind: 'info' }
+  | { readonly kind: 'query'; readonly query: SlotQuery }
+  | ListRequest
+);
+
+/** The result is a `ListResult`, or null if the slot still answers from postings. */
+export type ListRequest =
+  /** The arguments of FT.AGGREGATE that follow the index. */
+  | { readonly kind: 'aggregate'; readonly args: readonly string[] }
+  | {
+      readonly kind: 'terms';
+      readonly field: number | 'text';
+      readonly pattern: Pattern;
+      readonly isCounted: boolean;
+    };
+
+export type TermCount = readonly [term: string, documents: number];
+
+/** Identifies a read across its requests (`search/running-reads.ts`). */
+export interface Call {
+  readonly id: number;
+  /** The number of hits that the coordinator has. */
+  readonly received: number;
+}
 
 export type SlotAnswer<Result> =
-  | { readonly result: Result }
+  | { readonly result: Result; readonly hasMore?: boolean }
+  /** The read must start over, because the slot has a new leader. */
+  | { readonly isLost: true }
   /** The slot's catalog differs from the coordinator's. */
   | { readonly staleVersion: number }
   | { readonly error: string };
@@ -56,6 +94,10 @@ export interface SlotInfo {
   readonly keys: number;
   /** The number of keys that a backfill has passed, if one is in progress. */
   readonly backfilledKeys?: number | undefined;
+  /** The size of the segments. */
+  readonly bytes?: number;
+  /** True while the slot answers from postings. */
+  readonly isLegacy?: boolean;
 }
 
 /** A query's text and the options that affect its meaning. */
@@ -73,6 +115,9 @@ export interface QueryText {
   readonly inKeys?: readonly string[];
   readonly slop?: number;
   readonly isInOrder?: boolean;
+  readonly scorer?: ScorerName;
+  /** Set by a slot that answers from postings, which have only English stems and no Chinese or Japanese words. */
+  readonly isLegacy?: boolean;
 }
 
 export interface SortOrder {
@@ -83,7 +128,8 @@ export interface SortOrder {
 
 export interface SlotQuery extends QueryText {
   readonly sortBy?: SortOrder | undefined;
-  /** The number of hits to return. A KNN query returns its k nearest hits instead. */
+  /** The positions of the first hit to return, and of the one after the last. A KNN query returns its k nearest hits instead. */
+  readonly offset?: number;
   readonly limit: number;
   /** Whether hits are scored. If so, and there is no `sortBy`, they are ordered by score. */
   readonly isScored: boolean;
@@ -106,9 +152,21 @@ export interface Hit {
   readonly loaded?: readonly (string | null)[] | undefined;
 }
 
-export interface QueryResult {
+export interface ListResult<Item> {
   readonly total: number;
-  readonly hits: readonly Hit[];
+  readonly hits: readonly Item[];
+}
+
+export interface QueryResult extends ListResult<Hit> {
+  readonly scoreMax?: number;
+}
+
+/** It looks only at queries that depend on scores, because redis-py names TFIDF in every aggregation. */
+export function requirePostingScorer({ isScored, scorer = 'BM25STD' }: SlotQuery): void {
+  if (isScored && scorer !== 'BM25STD' && scorer !== 'BM25')
+    throw new CommandError(
+      `ERR the scorer ${scorer} is not available until all nodes are upgraded and the index is rebuilt; use BM25STD`,
+    );
 }
 
 export function encodeMessage(message: IndexWrite | IndexRead): Buffer {

@@ -1,30 +1,31 @@
 /**
- * An adaptive limit on the queries that a node coordinates at once (additive increase, multiplicative decrease).
- * Without it, many large queries share the memory and the time until all of them fail.
+ * A queue in which queries wait for their turn. Without it, many large queries share the memory and the time until all of
+ * them fail. Each query that runs out of memory halves the number that run at once, and any other raises it by one.
  */
+
 import { CommandError } from '../commands/core/command-spec.js';
 import type { Env } from '../runtime/env.js';
 import { OUT_OF_MEMORY_PREFIX } from '../runtime/memory/account.js';
-import { WaitQueue } from '../runtime/memory/wait-queue.js';
-import { TIMEOUT_MS_MAX } from './query/sources.js';
+import { TIMEOUT_MESSAGE } from './messages.js';
 
 const LIMIT_MIN = 2;
-const LIMIT_MAX = 4096;
-const SLOW_MS = TIMEOUT_MS_MAX / 2;
+const WAITING_MAX = 100_000;
 
 export class QueryLimiter {
-  private readonly queue: WaitQueue;
-  private limit = LIMIT_MAX;
+  private readonly waiting = new Set<() => void>();
+  private limit: number;
   private running = 0;
 
-  constructor(private readonly env: Pick<Env, 'after' | 'monotonicMs'>) {
-    this.queue = new WaitQueue(env);
+  constructor(
+    private readonly env: Pick<Env, 'after'>,
+    private readonly limitMax: number,
+  ) {
+    this.limit = limitMax;
   }
 
-  async run<Result>(query: () => Promise<Result>): Promise<Result> {
-    if (this.running < this.limit && !this.queue.isBlocked) this.running++;
-    else await this.waitForTurn();
-    const startedMs = this.env.monotonicMs();
+  async run<Result>(query: () => Promise<Result>, waitMsMax?: number): Promise<Result> {
+    if (this.running < this.limit) this.running++;
+    else await this.waitForTurn(waitMsMax);
     let isOverloaded = false;
     try {
       return await query();
@@ -32,24 +33,32 @@ export class QueryLimiter {
       isOverloaded = error instanceof Error && error.message.startsWith(OUT_OF_MEMORY_PREFIX);
       throw error;
     } finally {
-      isOverloaded ||= this.env.monotonicMs() - startedMs > SLOW_MS;
-      this.limit = isOverloaded ? Math.max(LIMIT_MIN, this.limit >> 1) : Math.min(LIMIT_MAX, this.limit + 1);
+      this.limit = isOverloaded
+        ? Math.max(LIMIT_MIN, this.limit >> 1)
+        : Math.min(this.limitMax, this.limit + 1);
       this.running--;
+      while (this.running < this.limit && this.waiting.size > 0) this.waiting.values().next().value!();
     }
   }
 
-  private waitForTurn(): Promise<void> {
+  private waitForTurn(waitMsMax: number | undefined): Promise<void> {
+    if (this.waiting.size >= WAITING_MAX)
+      throw new CommandError('TRYAGAIN too many queries are waiting on the node');
     return new Promise((resolve, reject) => {
-      const leave = this.queue.add({
-        isReady: () => this.running < this.limit,
-        run: (hasPermit) => {
-          leave();
-          if (!hasPermit)
-            return reject(new CommandError('TRYAGAIN too many large queries are running on the node'));
-          this.running++;
-          resolve();
-        },
-      });
+      const start = (): void => {
+        this.waiting.delete(start);
+        this.running++;
+        timer?.cancel();
+        resolve();
+      };
+      const timer =
+        waitMsMax === undefined
+          ? undefined
+          : this.env.after(waitMsMax, () => {
+              this.waiting.delete(start);
+              reject(new CommandError(TIMEOUT_MESSAGE));
+            });
+      this.waiting.add(start);
     });
   }
 }

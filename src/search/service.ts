@@ -14,30 +14,31 @@ import { alter, changeAlias, create, dropIndex, dropLegacy, list } from './comma
 import { info } from './commands/info.js';
 import { type NewIndex, parseCreate } from './commands/schema.js';
 import { search } from './commands/search.js';
-import { Coordinator, type SearchTable } from './coordinator.js';
-import type { Catalog } from './index/catalog.js';
+import { Coordinator, type SearchTable, type TableState } from './coordinator.js';
 import { coversKey } from './index/definition.js';
-import { TIMEOUT_MS_MAX } from './query/sources.js';
 import { QueryLimiter } from './query-limiter.js';
 
 type Handler = (coordinator: Coordinator, input: ArgumentReader) => Promise<Reply>;
 
+/** For each table, so that one that is unavailable does not hold up the others. */
+const CONCURRENT_QUERIES_MAX = 16;
+const TRANSACTION_WAIT_MS = 4000;
 /** With more prefixes, every key counts as indexed, which bounds the time that a large transaction takes to plan. */
 const COMPARED_PREFIXES_MAX = 1000;
 
 /** The indexes of one table, as one client sees them. */
 export interface TableSearch {
   execute(name: SearchCommandName, args: Args): Promise<Reply>;
-  /** Waits for the backfill of an index, for as long as a query may take. */
+  /** Waits for the backfill of an index, for a few seconds at most. */
   waitForBackfill(name: Buffer): Promise<void>;
   /** Returns a test for the keys that an existing index may cover, or one that the requests create. */
   indexedKeys(requests: readonly Request[]): Promise<(key: Buffer) => boolean>;
 }
 
 export class SearchService {
-  private readonly catalogs = new Map<number, Catalog>();
+  private readonly tables = new Map<number, TableState>();
   private readonly cursors = new Cursors();
-  private limiter: QueryLimiter | undefined;
+
   private readonly handlers: Readonly<Record<SearchCommandName, Handler>> = {
     'ft.create': create,
     'ft.alter': alter,
@@ -48,21 +49,20 @@ export class SearchService {
     'ft.aliasadd': changeAlias('add'),
     'ft.aliasupdate': changeAlias('update'),
     'ft.aliasdel': changeAlias('delete'),
-    'ft.search': this.limited(search),
-    'ft.aggregate': this.limited((coordinator, input) => aggregate(coordinator, input, this.cursors)),
+    'ft.search': search,
+    'ft.aggregate': (coordinator, input) => aggregate(coordinator, input, this.cursors),
     'ft.cursor': (coordinator, input) => cursor(coordinator, input, this.cursors),
-    'ft.tagvals': this.limited(tagValues),
+    'ft.tagvals': tagValues,
   };
 
-  private limited(handler: Handler): Handler {
-    return (coordinator, input) => {
-      this.limiter ??= new QueryLimiter(coordinator.table.env);
-      return this.limiter.run(() => handler(coordinator, input));
-    };
+  private stateOf({ tableId, env }: SearchTable): TableState {
+    if (!this.tables.has(tableId))
+      this.tables.set(tableId, { limiter: new QueryLimiter(env, CONCURRENT_QUERIES_MAX) });
+    return this.tables.get(tableId)!;
   }
 
   private async execute(table: SearchTable, name: SearchCommandName, args: Args): Promise<Reply> {
-    const coordinator = new Coordinator(table, this.catalogs, args);
+    const coordinator = new Coordinator(table, this.stateOf(table), args);
     try {
       return await this.handlers[name](coordinator, new ArgumentReader(args));
     } catch (error) {
@@ -73,10 +73,10 @@ export class SearchService {
   }
 
   open(table: SearchTable): TableSearch {
-    const coordinator = new Coordinator(table, this.catalogs);
+    const coordinator = new Coordinator(table, this.stateOf(table));
     return {
       execute: (name, args) => this.execute(table, name, args),
-      waitForBackfill: (name) => waitForBackfill(coordinator, toLatin1(name), TIMEOUT_MS_MAX),
+      waitForBackfill: (name) => waitForBackfill(coordinator, toLatin1(name), TRANSACTION_WAIT_MS),
       indexedKeys: async (requests) => {
         const { indexes } = await coordinator.readCatalog();
         const prefixes = [...indexes, ...requests.flatMap(indexCreatedBy)].flatMap((index) => index.prefixes);

@@ -166,6 +166,22 @@ export class ByteWriter {
     return this;
   }
 
+  /** Like `raw`, for a part of a buffer. */
+  range(bytes: Uint8Array, from: number, to: number): this {
+    if (to - from > SHORT_TEXT_BYTES) return this.raw(sliceOf(bytes, from, to - from));
+    this.reserve(to - from);
+    const { buffer, used } = this;
+    for (let at = from; at < to; at++) buffer[used + at - from] = bytes[at]!;
+    this.used += to - from;
+    return this;
+  }
+
+  /** Appends the bytes written so far to another writer, and starts over. */
+  moveTo(other: ByteWriter): void {
+    other.range(this.buffer, 0, this.used);
+    this.used = 0;
+  }
+
   /** Returns the bytes written so far. The writer must not be used afterward. */
   finish(): Buffer {
     return this.buffer.subarray(0, this.used);
@@ -335,6 +351,10 @@ export function toLatin1(bytes: Buffer): string {
 
 export function toLatin1From(bytes: Buffer, start: number): string {
   return bytes.length === start ? '' : (bytes as Latin1Buffer).latin1Slice(start, bytes.length);
+}
+
+export function latin1Between(bytes: Buffer, start: number, end: number): string {
+  return (bytes as Latin1Buffer).latin1Slice(start, end);
 }
 
 /** Converts strings and buffers to command arguments, in the form in which clients send them. */

@@ -122,12 +122,7 @@ test('too many matches are rejected before they are fetched', async () => {
     return { total: 250_001, hits: [] };
   };
   const plan = (): SlotQuery => ({ limit: Number.POSITIVE_INFINITY }) as SlotQuery;
-  const fetching = fetchDocuments(
-    { query } as unknown as Coordinator,
-    'i',
-    new Budget(manualEnv(), 100, new Reservation(manualEnv().memory.queries)),
-    plan,
-  );
+  const fetching = fetchDocuments({ query } as unknown as Coordinator, 'i', plan);
   await assert.rejects(fetching, /the maximum is 250000/);
   assert.deepEqual(limits, [1000]);
 });

@@ -5,13 +5,13 @@ import { test } from 'node:test';
 import { Reservation } from '../../src/runtime/memory/account.js';
 import { MemoryTree } from '../../src/runtime/memory/tree.js';
 import { seededRandom } from '../../src/runtime/random.js';
-import { ApproximateIndex, VECTORS_MIN } from '../../src/search/ann/approximate-index.js';
 import type { IndexDefinition, VectorField } from '../../src/search/index/definition.js';
-import { termOf } from '../../src/search/index/terms.js';
 import { encodeVector } from '../../src/search/index/vectors.js';
-import { type Matches, UNSCORED } from '../../src/search/query/matches.js';
-import { measureDistances, selectCandidates } from '../../src/search/query/nearest.js';
-import { MemoryPostings, StoredPostings } from '../../src/search/query/sources.js';
+import { ApproximateIndex, VECTORS_MIN } from '../../src/search/legacy/approximate-index.js';
+import { type Matches, UNSCORED } from '../../src/search/legacy/matches.js';
+import { measureDistances, selectCandidates } from '../../src/search/legacy/nearest.js';
+import { MemoryPostings, StoredPostings } from '../../src/search/legacy/sources.js';
+import { termOf } from '../../src/search/legacy/terms.js';
 import {
   type DerivedIndex,
   type IndexReader,
@@ -86,7 +86,7 @@ class TestSlot implements IndexReader {
     else this.values.set(row, after);
     this.sorted = undefined;
     for (const index of this.derived.values())
-      index.onChange({ row, before: undefined, after, isRewrite: true });
+      index.onChange!({ row, before: undefined, after, isRewrite: true });
   }
 
   async build(): Promise<ApproximateIndex> {

@@ -5,19 +5,29 @@ import { test } from 'node:test';
 import { NEW_PASS, type RowCursor } from '../../src/cluster/consistency.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { digestRange, type RangeDigest } from '../../src/node/consistency/digest.js';
+import { readRegistry } from '../../src/search/state/records.js';
+import { INDEX_SETTINGS } from '../../src/search/writer/settings.js';
 import { postingRange } from '../../src/slot/model/secondary-index.js';
+import { StateRecords } from '../../src/slot/state/index/index-reader.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
+import { sumOf } from '../../src/util/lists.js';
 import { FAULT_FREE_SCENARIO } from '../sim/crash-script.js';
 import { range } from './model.js';
 import { withSearchCluster } from './scenario.js';
 
 const { node } = FAULT_FREE_SCENARIO;
+const COMMIT_MS = 200;
 /** Checkpoints happen only on request. */
 const SCENARIO = {
   machines: 1,
   replicas: 1,
-  node: { ...node, binlog: { ...node.binlog, segmentBytes: 1 << 20 } },
+  node: {
+    ...node,
+    slot: { ...node.slot, indexes: { ...INDEX_SETTINGS, commitDelayMs: 10 } },
+    checkpoint: { ...node.checkpoint, checkpointIntervalMs: 3_600_000 },
+    binlog: { ...node.binlog, segmentBytes: 1 << 20 },
+  },
 };
 
 test('the digest is the same before and after a checkpoint, and changes with any stored posting', () =>
@@ -42,12 +52,14 @@ test('the digest is the same before and after a checkpoint, and changes with any
       ['FT.CREATE', 'idx', 'SCHEMA', 'title', 'TEXT'],
       ...range(40).map((at) => ['HSET', `key${at}`, 'title', `old word${at}`]),
     );
+    await workload.pass(COMMIT_MS);
     await settle(checkpointer.runRound());
     await workload.run(
       ...range(30).map((at) =>
         at % 3 === 0 ? ['DEL', `key${at}`] : ['HSET', `key${at}`, 'title', `word${at} new`],
       ),
     );
+    await workload.pass(COMMIT_MS);
     assert.ok(state.buffer.active.postings.bytes > 0);
     const expected = await pass();
     await settle(checkpointer.runRound());
@@ -55,7 +67,10 @@ test('the digest is the same before and after a checkpoint, and changes with any
     assert.deepEqual(await pass(), expected);
 
     const rows = await settle(readAllRows(engine, postingRange(state.stateId)));
-    assert.equal(rows.length, 30 * 3);
+    assert.equal(
+      rows.length,
+      sumOf(Object.values(readRegistry(new StateRecords(state)).runs), (blocks) => blocks),
+    );
     const write = (change: EngineWrite): Promise<void> => settle(engine.write([change], { sync: true }));
     for (const [key, value] of [rows[0]!, rows.at(-1)!]) {
       for (const change of [

@@ -74,7 +74,7 @@ export class ReplayedSlot implements CheckpointTarget {
     const { engine, checkpointer } = this.workspace;
     const [leftId, rightId] = [checkpointer.newStateId(), checkpointer.newStateId()];
     await this.checkpoint();
-    const { left, right, writes } = splitStates(engine, this, leftId, rightId);
+    const { left, right, writes } = splitStates(engine, this, leftId, rightId, stateMachine.indexer);
     await this.switchTo(left, writes);
     return right;
   }

@@ -26,6 +26,8 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
   memory.root.limitBytes = totalBytes;
   memory.pool.limitBytes = poolBytes;
   memory.writeBuffer.limitBytes = dirtyBytesLimit(config);
+  memory.searchCache.limitBytes = poolBytes / 2;
+  memory.searchBuffer.limitBytes = heapBytes / 16;
   memory.vectorIndexes.limitBytes = totalBytes / 2;
   memory.accessHistory.limitBytes = totalBytes / 8;
   memory.replies.limitBytes = heapBytes / 4;

@@ -5,8 +5,8 @@
  * the expiry rows are derived from the keys that are kept, and the postings of the others are left out.
  */
 
-import { decodeIndexRecord, encodeIndexRecord } from '../../search/index/catalog.js';
-import { scannedFieldCount } from '../../search/index/definition.js';
+import { RUNS_RECORD } from '../../search/state/records.js';
+import { onSalvage } from '../../search/state/transitions.js';
 import {
   expiryKey,
   expiryRange,
@@ -19,6 +19,7 @@ import {
   recordKey,
   recordRangeEnd,
   stateRange,
+  toKeyName,
 } from '../../slot/model/key-encoding.js';
 import {
   generationOfPageKey,
@@ -29,7 +30,14 @@ import {
 } from '../../slot/model/page-keys.js';
 import { containsKey } from '../../slot/model/position.js';
 import { decodeNumber, encodeNumber, GENERATION_OFFSET } from '../../slot/model/range-records.js';
-import { INDEX_RECORD, postingRange, userKeyOfPosting } from '../../slot/model/secondary-index.js';
+import {
+  INDEX_RECORD,
+  isIndexBlock,
+  isIndexRecord,
+  postingRange,
+  recordsIn,
+  userKeyOfPosting,
+} from '../../slot/model/secondary-index.js';
 import type { KeyRecord } from '../../slot/model/txn.js';
 import type { LongString, PagedBody } from '../../slot/model/value-body.js';
 import { nextExpiryOf, pagedValueOf } from '../../slot/state/pool/cached-record.js';
@@ -46,6 +54,8 @@ import type { SalvageOutput } from './output.js';
 import { hasLosses, type KeyFinding, type SalvageListener, type SlotSummary } from './report.js';
 import type { SalvageSource } from './source.js';
 
+/** If this many keys are lost or suspect, the indexes are rebuilt instead of corrected. */
+const REINDEXED_KEYS_MAX = 100_000;
 const EMPTY = Buffer.alloc(0);
 const NOTE_PREFIXES = { lost: 'l', suspect: 's', generation: 'g' } as const;
 
@@ -60,6 +70,8 @@ export interface CopyDeps {
 
 export class StateCopy {
   private hasNotes = false;
+  private hasAllRecords = true;
+  private readonly reportedKeys: string[] = [];
   private lastGenerationIndex = 0;
 
   constructor(
@@ -85,10 +97,17 @@ export class StateCopy {
     for await (const [row] of source.rows(reclaimRange(stateId))) await output?.put(row, EMPTY);
     const internal = await this.readInternalRecords();
     if (handover !== undefined) recordHandover(internal, handover);
-    const indexRecord = internal.get(INDEX_RECORD);
-    if (indexRecord !== undefined && (hasGaps || handover !== undefined || !(await this.copyPostings()))) {
-      summary.problems.push('the search indexes are rebuilt when the node starts');
-      internal.set(INDEX_RECORD, withBackfill(indexRecord, pendingRequests));
+    if (internal.has(INDEX_RECORD)) {
+      const isComplete =
+        !hasGaps &&
+        handover === undefined &&
+        this.hasAllRecords &&
+        this.reportedKeys.length < REINDEXED_KEYS_MAX &&
+        (await this.copyPostings());
+      if (!isComplete) summary.problems.push('the search indexes are rebuilt when the node starts');
+      if (handover !== undefined) internal.delete(RUNS_RECORD);
+      if (!isComplete || hasLosses(summary))
+        onSalvage(recordsIn(internal), isComplete ? this.reportedKeys : undefined, pendingRequests);
     }
     if (hasLosses(summary)) {
       // Lost log indexes are used again, and new generations must not collide with the pages that those left behind.
@@ -105,6 +124,7 @@ export class StateCopy {
   async report(key: Buffer, status: KeyFinding['status']): Promise<void> {
     if (await this.hasNote(status, key)) return;
     await this.addNote(status, key);
+    if (this.reportedKeys.length < REINDEXED_KEYS_MAX) this.reportedKeys.push(toKeyName(key));
     this.summary[status === 'lost' ? 'lostKeys' : 'suspectKeys']++;
     await this.deps.listener.onKey({ table: this.summary.table, key: quoted(key), status });
   }
@@ -173,7 +193,8 @@ export class StateCopy {
     let isComplete = true;
     for await (const [row, value] of source.rows(range)) {
       if (value === CORRUPT_VALUE) isComplete = false;
-      else if (!(await this.hasNote('lost', userKeyOfPosting(row)))) await output?.put(row, value);
+      else if (isIndexBlock(row) || !(await this.hasNote('lost', userKeyOfPosting(row))))
+        await output?.put(row, value);
     }
     return isComplete;
   }
@@ -186,9 +207,13 @@ export class StateCopy {
     let isComplete = !source.mayHaveGaps(range);
     for await (const [row, value] of source.rows(range)) {
       if (value === CORRUPT_VALUE) isComplete = false;
-      else if (ancestorId === undefined || isCopiedToBothHalves(parseInternalKey(row)))
+      else if (
+        ancestorId === undefined ||
+        [isCopiedToBothHalves, isIndexRecord].some((test) => test(parseInternalKey(row)))
+      )
         records.set(parseInternalKey(row), value);
     }
+    this.hasAllRecords = isComplete;
     if (!isComplete)
       this.summary.problems.push(
         'scripts, functions, index definitions and unfinished transactions may be lost',
@@ -216,12 +241,4 @@ function lastPageOf(value: PagedBody | LongString): number {
   return value.form === 'chunks'
     ? Math.ceil(value.bytes / value.chunkBytes)
     : value.roots.reduce((last, { nextPage }) => Math.max(last, nextPage - 1), 0);
-}
-
-/** Restarts the backfill. The new revision is beyond those of the backfill steps that are still in the log. */
-function withBackfill(bytes: Buffer, pendingRequests: number): Buffer {
-  const record = decodeIndexRecord(bytes);
-  const ids = record.catalog.indexes.filter((index) => scannedFieldCount(index) > 0).map(({ id }) => id);
-  const revision = record.revision + pendingRequests + 1;
-  return encodeIndexRecord({ ...record, revision, ...(ids.length > 0 && { backfill: { ids, done: 0 } }) });
 }

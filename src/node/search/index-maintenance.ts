@@ -1,16 +1,17 @@
-/** Runs the backfills and cleanups of secondary indexes (`search/index/maintenance.ts`) in the slots that a node leads. */
+/** Starts the index writers of the slots that a node leads, and the work on postings of feature level 7 (`search/legacy/maintenance.ts`). */
 
 import { type Env, pause } from '../../runtime/env.js';
 import type { Job, JobSpec } from '../../runtime/jobs/job.js';
-import { type MaintainedSlot, maintain, needsMaintenance } from '../../search/index/maintenance.js';
+import { type MaintainedSlot, maintain, needsMaintenance } from '../../search/legacy/maintenance.js';
 import { fromReply } from '../../search/messages.js';
 import { fromKeyName } from '../../slot/model/key-encoding.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import { INDEX_RECORD, StateReplaced } from '../../slot/model/secondary-index.js';
-import { SlotPostingReader } from '../../slot/state/index/index-reader.js';
-import { type SweptBatch, sweepKeys } from '../../slot/state/usage/key-sweep.js';
+import { SlotIndexHost } from '../../slot/state/index/index-host.js';
+import { StateRecords } from '../../slot/state/index/index-reader.js';
 import { EngineReopened } from '../../storage/engine/reopening-engine.js';
 import type { NodeSlot } from '../node-slot.js';
+import { indexesOf } from '../splits/index-preparation.js';
 
 const RETRY_PAUSE_MS = 50;
 const URGENT_AFTER_MS = 60_000;
@@ -25,6 +26,7 @@ export class IndexMaintenance {
   slotChanged(slot: NodeSlot): void {
     if (slot.state.internal.get(INDEX_RECORD) === undefined) return;
     if (!slot.isLeader) slot.state.postings.dropDerived();
+    else if (!this.isClosed) indexesOf(slot)?.update();
     if (!this.running.has(slot) && this.hasWork(slot)) void this.run(slot);
   }
 
@@ -33,9 +35,8 @@ export class IndexMaintenance {
   }
 
   private hasWork(slot: NodeSlot): boolean {
-    const record = slot.state.internal.get(INDEX_RECORD);
     return (
-      !this.isClosed && slot.isLeader && !slot.isClosed && record !== undefined && needsMaintenance(record)
+      !this.isClosed && slot.isLeader && !slot.isClosed && needsMaintenance(new StateRecords(slot.state))
     );
   }
 
@@ -66,15 +67,7 @@ export class IndexMaintenance {
     job.total = state.keys;
     return {
       job,
-      postings: new SlotPostingReader(slot),
-      record: () => state.internal.get(INDEX_RECORD),
-      listKeys: async (from, count) => {
-        let result: SweptBatch | undefined;
-        await sweepKeys(state, from ?? state.order.firstPosition, count, (batch) => {
-          result = batch;
-        });
-        return result;
-      },
+      host: new SlotIndexHost(slot),
       requireReadable: (names) => slot.unreadable.requireReadable(names.map(fromKeyName)),
       propose: (message) =>
         new Promise((resolve) => {

@@ -1,5 +1,6 @@
 /** Connects a client's search command to the slots of its table. */
-import { SEARCH_LEVEL, SKIP_INITIAL_SCAN_LEVEL } from '../../cluster/features.js';
+
+import { SEARCH_LEVEL, SEGMENTS_LEVEL, SKIP_INITIAL_SCAN_LEVEL } from '../../cluster/features.js';
 import { type Args, CommandError } from '../../commands/core/command-spec.js';
 import type { Reply } from '../../resp/reply.js';
 import { pause } from '../../runtime/env.js';
@@ -26,30 +27,35 @@ export async function openSearchTable(client: SearchClient): Promise<SearchTable
   requireLevel('search', SEARCH_LEVEL);
   await new Promise<void>((resolve) => queue.afterPendingRequests(resolve));
   const { env, settings } = queue.router;
-  const send: SearchTable['send'] = async (kind, to, message) => {
-    const body = internalBatch({ kind, message });
-    const deadlineMs = env.monotonicMs() + settings.noLeaderTimeoutMs;
-    for (;;) {
+  const exchange: SearchTable['exchange'] = async (kind, to, talk) => {
+    for (let deadlineMs: number | undefined; ; await pause(env, REROUTE_PAUSE_MS)) {
       const topology = client.topology();
       const groups = topology.tableById(tableId)?.groups;
-      if (groups === undefined) return [TABLE_DROPPED];
-      const outcomes = await Promise.all(
-        (to === 'first' ? groups.slice(0, 1) : groups).map(({ groupId }) =>
-          sendToSlot(
+      if (groups === undefined) return [await talk(async () => TABLE_DROPPED, 0, 1)];
+      let hasMoved = false;
+      const askerOf =
+        (groupId: number) =>
+        async (message: Buffer): Promise<Reply> => {
+          const outcome = await sendToSlot(
             queue,
             groupId,
             kind === 'search' ? 'read' : 'write',
-            body,
+            internalBatch({ kind, message }),
             topology.expectedRange(groupId),
-          ),
-        ),
+          );
+          hasMoved ||= outcome.kind === 'rejected' && outcome.reason === 'moved';
+          return outcomeToReply(outcome);
+        };
+      const talks = (to === 'first' ? groups.slice(0, 1) : groups).map(({ groupId }, at) =>
+        talk(askerOf(groupId), at, groups.length),
       );
-      // After a split or merge, the message is sent again to all slots of the new layout.
-      const hasMoved = outcomes.some((outcome) => outcome.kind === 'rejected' && outcome.reason === 'moved');
-      if (!hasMoved || env.monotonicMs() >= deadlineMs) return outcomes.map(outcomeToReply);
-      await pause(env, REROUTE_PAUSE_MS);
+      await Promise.allSettled(talks);
+      // After a split or merge, the exchange starts over with all slots of the new layout.
+      deadlineMs ??= env.monotonicMs() + settings.noLeaderTimeoutMs;
+      if (!hasMoved || env.monotonicMs() >= deadlineMs) return Promise.all(talks);
     }
   };
   const requireOption = (name: string): void => requireLevel(name, SKIP_INITIAL_SCAN_LEVEL);
-  return { tableId, env, user, send, execute, requireOption, mayAccessPrefixes };
+  const hasSegments = client.topology().featureLevel >= SEGMENTS_LEVEL;
+  return { tableId, env, user, hasSegments, exchange, execute, requireOption, mayAccessPrefixes };
 }

@@ -18,7 +18,7 @@ import {
   type NewSlot,
 } from '../../slot/model/range-records.js';
 import { initialConfiguration } from '../../slot/model/replica-descriptor.js';
-import { INDEX_RECORD, type Indexer } from '../../slot/model/secondary-index.js';
+import { INDEX_RECORD, type Indexer, isIndexRecord, recordsIn } from '../../slot/model/secondary-index.js';
 import { encodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import type { EngineWrite } from '../../storage/engine/engine.js';
@@ -41,15 +41,23 @@ export function splitStates(
   whole: CheckpointedState,
   leftId: number,
   rightId: number,
+  indexer: Indexer<unknown> | undefined,
 ): SplitStates {
   const { state } = whole;
   const newSlot = state.ownership.newSlot!;
   const parts = statePartsOf(engine, state);
   const { left, right } = splitMetas(whole.meta, newSlot);
+  const putIndexRecords = (stateId: number, half: Interval): readonly Put[] => {
+    const records = copyIndexRecords(state);
+    indexer?.onSplit(recordsIn(records), half);
+    return putRecords(stateId, records);
+  };
   const writes = [
     ...engine.setMappings(leftId, clipParts(parts, state.ownership.interval!)),
     ...engine.setMappings(rightId, clipParts(parts, newSlot.interval)),
-    ...putStateRows(state, leftId, left, (name) => name !== NEW_SLOT),
+    ...putStateRows(state, leftId, left, (name) => name !== NEW_SLOT && !isIndexRecord(name)),
+    ...putIndexRecords(leftId, state.ownership.interval!),
+    ...putIndexRecords(rightId, newSlot.interval),
     ...putStateRows(state, rightId, right, isCopiedToBothHalves),
     put(internalKey(rightId, INTERVAL), encodeInterval(newSlot.interval)),
     ...deleteStateRows(whole),
@@ -65,18 +73,26 @@ export function mergeStates(
   indexer: Indexer<unknown> | undefined,
 ): StoredState & { readonly writes: readonly EngineWrite[] } {
   const meta = { ...target.meta, keys: target.meta.keys + source.meta.keys };
-  const [ofTarget, ofSource] = [target, source].map(({ state }) => state.internal.get(INDEX_RECORD));
-  const indexRecord = indexer?.onMerge(ofTarget, ofSource);
+  const indexRecords = copyIndexRecords(target.state);
+  indexer?.onMerge(recordsIn(indexRecords), recordsIn(copyIndexRecords(source.state)));
   const isKept = (name: string): boolean =>
-    name !== MERGE_SOURCE && name !== EXPECTED_SOURCE && name !== INDEX_RECORD;
+    name !== MERGE_SOURCE && name !== EXPECTED_SOURCE && !isIndexRecord(name);
   const writes = [
     ...engine.setMappings(stateId, mergedParts(engine, target.state, source.state)),
     ...putStateRows(target.state, stateId, meta, isKept),
-    ...(indexRecord === undefined ? [] : [put(internalKey(stateId, INDEX_RECORD), indexRecord)]),
+    ...putRecords(stateId, indexRecords),
     ...deleteStateRows(target),
     ...deleteStateRows(source),
   ];
   return { stateId, meta, writes };
+}
+
+function copyIndexRecords({ internal }: SlotState): Map<string, Buffer> {
+  return new Map(Array.from(internal.namesWithPrefix(INDEX_RECORD), (name) => [name, internal.get(name)!]));
+}
+
+function putRecords(stateId: number, records: ReadonlyMap<string, Buffer>): readonly Put[] {
+  return Array.from(records, ([name, value]) => put(internalKey(stateId, name), value));
 }
 
 interface SplitMetas {
@@ -119,12 +135,12 @@ function deleteStateRows({ state, meta }: CheckpointedState): readonly EngineWri
 }
 
 /**
- * Returns whether both halves of a split get this internal record. They share functions, scripts, index
- * definitions, the fence of a restore, and the offset that prevents the reuse of generation numbers (the ids under
+ * Returns whether both halves of a split get this internal record. They share functions, scripts,
+ * the fence of a restore, and the offset that prevents the reuse of generation numbers (the ids under
  * which the pages of large values are stored).
  */
 export function isCopiedToBothHalves(name: string): boolean {
-  return isCodeRecord(name) || name === FENCE_RECORD || name === GENERATION_OFFSET || name === INDEX_RECORD;
+  return isCodeRecord(name) || name === FENCE_RECORD || name === GENERATION_OFFSET;
 }
 
 function statePartsOf(engine: RangeMappedEngine, state: SlotState): readonly RangeMapping[] {

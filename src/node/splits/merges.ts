@@ -23,6 +23,7 @@ import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import { listTxnRecords } from '../../slot/txn/txn-records.js';
 import type { NodeSlot } from '../node-slot.js';
 import { hasCaughtUp } from '../topology/membership-plan.js';
+import { isRebuildingIndexes } from './index-preparation.js';
 import type { LeadershipGuard } from './leadership-guard.js';
 import { APPLY_WAIT_MS_MAX, LOCK_WAIT_MS_MAX, WRITE_HOLD_MS_MAX } from './splits.js';
 
@@ -49,6 +50,7 @@ export function isMerged({ state }: NodeSlot, source: NodeSlot): boolean {
 export function canMerge(slot: NodeSlot, source: NodeSlot, clock: LivenessClock): boolean {
   if (!areMergeable(slot, source)) return false;
   if (slot.state.ownership.expectedSource !== undefined) return true;
+  if (isRebuildingIndexes(slot) || isRebuildingIndexes(source)) return false;
   return areCompatible(slot, source) && [slot, source].every((replica) => areMembersCaughtUp(replica, clock));
 }
 

@@ -65,7 +65,7 @@ export function applySplit(
     const [leftId, rightId] = [checkpointer.newStateId(), checkpointer.newStateId()];
     let halves: SplitStates | undefined;
     await checkpointer.checkpointSlotNow(slot, slot.splitMerge, (meta) => {
-      halves = splitStates(engine, { state: slot.state, meta }, leftId, rightId);
+      halves = splitStates(engine, { state: slot.state, meta }, leftId, rightId, slot.stateMachine.indexer);
       if (rightReplica !== undefined) rightReplica.installer.isSnapshotExpected = true;
       return [
         ...halves.writes,

@@ -5,7 +5,8 @@
  * a name.
  *
  * 1. The keys are counted, unless the slot has a census of them (`slot/state/key-census.ts`). The pages of renamed
- *    keys that are on the other side of the split key are copied to their key's side.
+ *    keys that are on the other side of the split key are copied to their key's side, and the segments of search
+ *    indexes are divided.
  * 2. The slot makes new cross-slot transactions wait, and the transactions that hold locks finish.
  * 3. New writes wait, without being logged, until all logged entries are applied. Then the split is logged.
  *    Each replica reassigns the stored data (`node/splits/reassign-rows.ts`), and the waiting requests are
@@ -23,12 +24,14 @@ import { nodeIdOf, toMemberId } from '../../slot/model/replica-descriptor.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import { KeyCensus } from '../../slot/state/key-census.js';
 import type { NodeSlot } from '../node-slot.js';
+import { divideIndexes } from './index-preparation.js';
 import type { LeadershipGuard } from './leadership-guard.js';
 
 /** How long to wait for cross-slot transactions to release their locks before the attempt is aborted. */
 export const LOCK_WAIT_MS_MAX = 2000;
 /** Timeout for each wait for the log to be applied. Client writes are held during these waits. */
 export const WRITE_HOLD_MS_MAX = 1000;
+const DIVISION_WAIT_MS_MAX = 600_000;
 /** Maximum number of keys whose pages one command copies (see `relocatePages`). */
 const RELOCATE_BATCH_KEYS = 16;
 /** A slot is often split because it is overloaded. */
@@ -78,11 +81,15 @@ export async function runSplit(
   census.setSplitKey(plannedSplit.at);
   try {
     if (!census.isComplete) await completeCensus(env, slot, census, isCurrent);
+    const areIndexesDivided = (): boolean => divideIndexes(slot, plannedSplit.at);
+    // The division outlasts an attempt that times out.
+    if (!(await leading.waitUntil(areIndexesDivided, DIVISION_WAIT_MS_MAX))) return;
     if (!census.isComplete || !(await relocatePages(env, slot, census, isCurrent))) return;
     admission.lockQueue.close();
     if (!(await leading.waitUntil(() => state.locks.isEmpty, LOCK_WAIT_MS_MAX))) return;
     splitMerge.pauseWrites();
-    const isReady = (): boolean => splitMerge.isStable && state.locks.isEmpty && census.misplaced.size === 0;
+    const isReady = (): boolean =>
+      splitMerge.isStable && state.locks.isEmpty && census.misplaced.size === 0 && areIndexesDivided();
     if (
       !(await leading.waitUntil(isReady, WRITE_HOLD_MS_MAX)) ||
       !isCurrent() ||

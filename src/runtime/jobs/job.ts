@@ -12,6 +12,8 @@ export const JOB_WEIGHTS = {
   split: 4,
   backup: 4,
   indexing: 4,
+  'index-commit': 4,
+  'index-merge': 4,
   'vector-index': 4,
   'page-gc': 2,
   'state-gc': 2,
@@ -119,8 +121,8 @@ export class Job {
   };
 
   /** For computations, which can pause far more often than they need to. */
-  yieldIfDue(): Promise<void> | undefined {
-    return this.ageMs() - this.stepAgeMs >= STEP_MS ? this.yield() : undefined;
+  yieldIfDue(stepMs = STEP_MS): Promise<void> | undefined {
+    return this.ageMs() - this.stepAgeMs >= stepMs ? this.yield() : undefined;
   }
 
   /** Like `yield`, but first waits for something that costs this node nothing, such as the reply of a peer. */

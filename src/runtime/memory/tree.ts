@@ -28,6 +28,9 @@ export class MemoryTree {
   readonly scriptCache = new MemoryAccount('script-cache', this.root, SCRIPT_CACHE_BYTES_MAX);
   readonly scriptTexts = new MemoryAccount('script-texts', this.root, SCRIPT_TEXTS_BYTES_MAX);
   readonly scriptRoutes = new MemoryAccount('script-routes', this.root, SCRIPT_TEXTS_BYTES_MAX);
+  readonly searchCache = new MemoryAccount('search-cache', this.root);
+  readonly searchBuffer = new MemoryAccount('search-buffer', this.root);
+  readonly searchMerges = new MemoryAccount('search-merges', this.root);
   readonly vectorIndexes = new MemoryAccount('vector-indexes', this.root);
   readonly accessHistory = new MemoryAccount('access-history', this.root);
   readonly retainedReplies = new MemoryAccount('retained-replies', this.root);

@@ -3,7 +3,8 @@
 import { CommandError } from '../../commands/core/command-spec.js';
 import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env.js';
 import { OutOfMemory, type Reservation, SMALL_BYTES } from '../../runtime/memory/account.js';
-import { TIMEOUT_MESSAGE } from '../query/sources.js';
+import { TIMEOUT_MESSAGE } from '../messages.js';
+import { sortInSteps } from '../storage/sorting.js';
 import { sizeOf, VALUE_BYTES, type Value } from './values.js';
 
 /** Keeps a computed string well below the longest that V8 can create. */
@@ -71,22 +72,16 @@ export class Budget {
     }
   }
 
-  /** Returns the first `count` items in order. This is a stable merge sort that can pause. */
+  /** Returns the first `count` items in order. The sort is stable. */
   async sort<Item>(
     items: readonly Item[],
     compare: (a: Item, b: Item) => number,
     count = items.length,
   ): Promise<readonly Item[]> {
-    if (items.length <= 64) return items.toSorted(compare).slice(0, count);
-    const left = await this.sort(items.slice(0, items.length >> 1), compare, count);
-    const right = await this.sort(items.slice(items.length >> 1), compare, count);
-    const merged: Item[] = [];
-    for (let [l, r] = [0, 0]; l + r < Math.min(count, left.length + right.length); ) {
-      const isLeftNext = r === right.length || (l < left.length && compare(left[l]!, right[r]!) <= 0);
-      merged.push(isLeftNext ? left[l++]! : right[r++]!);
-      this.work();
-      if (this.shouldPause) await this.pause();
-    }
-    return merged;
+    const pause = (): Promise<void> | undefined => {
+      this.work(BYTES_PER_CHECK);
+      return this.shouldPause ? this.pause() : undefined;
+    };
+    return (await sortInSteps(items, pause, compare)).slice(0, count);
   }
 }

@@ -1,4 +1,5 @@
 /** FT.AGGREGATE, FT.CURSOR and FT.TAGVALS. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { array, EMPTY_ARRAY, either, integer, latin1, NULL, OK, type Reply } from '../../resp/reply.js';
 import { type ArgumentReader, fromUtf8, quote, toUtf8 } from '../arguments.js';
@@ -7,28 +8,47 @@ import { defaultQueryOptions } from '../commands/query-options.js';
 import { resultsMap } from '../commands/search.js';
 import type { Coordinator } from '../coordinator.js';
 import { findField, type IndexDefinition, type TagField } from '../index/definition.js';
-import { tagsOf } from '../index/postings.js';
-import { TIMEOUT_MS_MAX } from '../query/sources.js';
+import { tagsOf } from '../index/field-values.js';
+import { DEFAULT_TIMEOUT_MS, type TermCount } from '../messages.js';
+import type { Pattern } from '../query/syntax.js';
+import { compareNaturally } from '../storage/sorting.js';
 import { Budget } from './budget.js';
 import type { CursorPage, Cursors } from './cursors.js';
 import { type Aggregation, runPipeline } from './pipeline.js';
-import { parseRequest } from './request.js';
-import { fetchDocuments, readSource } from './source.js';
+import { type AggregateRequest, parseRequest } from './request.js';
+import { fetchDocuments, readSource, type Source } from './source.js';
 import { isList, sizeOf, textOf, type Value } from './values.js';
 
 const ROW_BYTES = 200;
+const ANY_TERM: Pattern = { kind: 'wildcard', text: '*' };
 
 export async function aggregate(
   coordinator: Coordinator,
   input: ArgumentReader,
   cursors: Cursors,
 ): Promise<Reply> {
-  const { table } = coordinator;
-  const name = input.text('index');
+  const [name, args] = [input.text('index'), input.rest()];
   const request = parseRequest(input);
-  const budget = new Budget(table.env, request.query.timeoutMs, coordinator.memory);
-  const source = await readSource(coordinator, name, request, budget);
-  const result = await runPipeline(source, request.steps, budget);
+  return coordinator.inTurn(request.query, async () => {
+    const budget = new Budget(coordinator.table.env, coordinator.remainingMs, coordinator.memory);
+    return complete(
+      coordinator,
+      request,
+      await readSource(coordinator, name, request, args, budget),
+      budget,
+      cursors,
+    );
+  });
+}
+
+async function complete(
+  coordinator: Coordinator,
+  request: AggregateRequest,
+  source: Source,
+  budget: Budget,
+  cursors: Cursors,
+): Promise<Reply> {
+  const result = await runPipeline(source, budget);
   // The reply repeats the names in every row. Counting them now means that no page of a cursor is lost for lack of memory.
   await budget.forEach(result.rows, (row) => {
     for (const property of row.keys()) budget.allocate(property.length);
@@ -40,7 +60,7 @@ export async function aggregate(
     for (const [property, value] of row) bytes += property.length + sizeOf(value);
   });
   const content = { ...result, ...request.cursor, indexId: source.index.id, bytes };
-  return pageReply(coordinator, cursors.open(table, content));
+  return pageReply(coordinator, cursors.open(coordinator.table, content));
 }
 
 export async function cursor(
@@ -88,7 +108,7 @@ async function rowsReply({ rows, total }: Aggregation, budget: Budget): Promise<
 
 async function pageReply({ table, memory }: Coordinator, page: CursorPage): Promise<Reply> {
   return array([
-    await rowsReply(page, new Budget(table.env, TIMEOUT_MS_MAX, memory)),
+    await rowsReply(page, new Budget(table.env, DEFAULT_TIMEOUT_MS, memory)),
     integer(page.cursorId),
   ]);
 }
@@ -101,8 +121,29 @@ export async function tagValues(coordinator: Coordinator, input: ArgumentReader)
       throw new CommandError(found === undefined ? 'No such field' : 'Not a tag field');
     return found;
   };
-  const budget = new Budget(coordinator.table.env, TIMEOUT_MS_MAX, coordinator.memory);
-  const { index, hits } = await fetchDocuments(coordinator, name, budget, (definition) => ({
+  return coordinator.inTurn({ timeoutMs: DEFAULT_TIMEOUT_MS }, async () => {
+    const budget = new Budget(coordinator.table.env, DEFAULT_TIMEOUT_MS, coordinator.memory);
+    const results = await coordinator.list<TermCount>(name, (index) => ({
+      kind: 'terms',
+      field: index.fields.indexOf(tagField(index)),
+      pattern: ANY_TERM,
+      isCounted: false,
+    }));
+    const tags =
+      results === undefined ? await tagsOfDocuments(coordinator, name, tagField, budget) : new Set<string>();
+    for (const { hits } of results ?? []) await budget.forEach(hits, ([tag]) => tags.add(tag));
+    return { kind: 'set', items: (await budget.sort([...tags], compareNaturally)).map(latin1) };
+  });
+}
+
+/** For an index of feature level 7, which has no dictionary. */
+async function tagsOfDocuments(
+  coordinator: Coordinator,
+  name: string,
+  tagField: (index: IndexDefinition) => TagField,
+  budget: Budget,
+): Promise<Set<string>> {
+  const { index, hits } = await fetchDocuments(coordinator, name, (definition) => ({
     ...defaultQueryOptions('*'),
     // Dialect 3 loads all matches of a JSONPath, as a JSON array.
     dialect: 3,
@@ -120,7 +161,7 @@ export async function tagValues(coordinator: Coordinator, input: ArgumentReader)
     for (const value of index.keyType === 'HASH' ? [text] : jsonStrings(text))
       for (const tag of tagsOf(field, value)) tags.add(tag);
   });
-  return { kind: 'set', items: (await budget.sort([...tags], (a, b) => (a < b ? -1 : 1))).map(latin1) };
+  return tags;
 }
 
 function jsonStrings(text: string): readonly string[] {

@@ -1,8 +1,9 @@
 /** The functions of APPLY and FILTER expressions. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { distanceM, type GeoPoint } from '../../commands/geo/sphere.js';
 import { fromUtf8, toUtf8 } from '../arguments.js';
-import { parsePoint } from '../index/postings.js';
+import { parsePoint } from '../index/field-values.js';
 import { foldCase } from '../index/tokenizer.js';
 import type { Budget } from './budget.js';
 import {

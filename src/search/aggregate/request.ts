@@ -1,4 +1,5 @@
 /** Parses the arguments of FT.AGGREGATE. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { type ArgumentReader, badArguments, quote } from '../arguments.js';
 import {
@@ -6,7 +7,6 @@ import {
   defaultQueryOptions,
   parseAliasedNames,
   type QueryOptions,
-  requireSupportedScorer,
 } from '../commands/query-options.js';
 import type { SortOrder } from '../messages.js';
 import { compileExpression, type Expression } from './expression.js';
@@ -77,7 +77,7 @@ class RequestParser {
       if (steps.length > STEPS_MAX)
         throw new CommandError(`The aggregation has more than ${STEPS_MAX} steps`);
     }
-    if (request.addsScores) requireSupportedScorer(request.query);
+
     return { ...request, steps: steps.map((step) => step()) };
   }
 

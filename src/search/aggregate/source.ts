@@ -1,43 +1,45 @@
-/** Plans the query of an aggregation, and turns its hits into the first rows. */
+/** Fetches the first rows of an aggregation from the slots. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
-import { parseNumber, quote } from '../arguments.js';
+import { sumOf } from '../../util/lists.js';
 import type { Coordinator, MergedResult } from '../coordinator.js';
-import { findField, type IndexDefinition } from '../index/definition.js';
-import type { SlotQuery } from '../messages.js';
-import { parseQuery } from '../query/parser.js';
+import type { IndexDefinition } from '../index/definition.js';
+import type { ListResult, SlotQuery } from '../messages.js';
+import { compareNaturally } from '../storage/sorting.js';
 import type { Budget } from './budget.js';
-import type { AggregateRequest, ArrangeStep, Step } from './request.js';
-import type { Row, Value } from './values.js';
+import { Grouper } from './grouper.js';
+import { AggregatePlan } from './plan.js';
+import type { AggregateRequest, Step } from './request.js';
+import type { RowPart } from './slot-aggregation.js';
+import { type Row, valueFromJson } from './values.js';
 
 /** The maximum number of documents that the client's node fetches for one command. */
 const DOCUMENTS_MAX = 250_000;
 /** A first query fetches this many. It finds out cheaply if there are too many, and often it is all that is needed. */
 const FIRST_DOCUMENTS = 1000;
-const KEY = '__key';
-const SCORE = '__score';
-
 export interface Source {
   readonly index: IndexDefinition;
   readonly rows: readonly Row[];
   /** The number of matches, which exceeds the number of rows if the slots have applied a LIMIT. */
   readonly total: number;
+  /** The steps that the slots have not completed. */
+  readonly steps: readonly Step[];
 }
 
 /** Like `Coordinator.query`, but throws if the plan selects too many documents. */
 export async function fetchDocuments(
   coordinator: Coordinator,
   name: string,
-  budget: Budget,
   plan: (index: IndexDefinition) => SlotQuery,
 ): Promise<MergedResult> {
   for (let limit = FIRST_DOCUMENTS; ; limit = DOCUMENTS_MAX) {
-    let wanted = 0;
+    let [wanted, offset] = [0, 0];
     const result = await coordinator.query(name, (index) => {
       const query = plan(index);
-      wanted = query.limit;
-      return { ...query, limit: Math.min(wanted, limit), timeoutMs: Math.max(1, budget.remainingMs) };
+      [wanted, offset] = [query.limit, query.offset ?? 0];
+      return { ...query, limit: Math.min(wanted, offset + limit) };
     });
-    const needed = Math.min(wanted, result.total);
+    const needed = Math.min(wanted, result.total) - offset;
     if (needed <= limit) return result;
     if (needed > DOCUMENTS_MAX)
       throw new CommandError(
@@ -46,86 +48,53 @@ export async function fetchDocuments(
   }
 }
 
-function propertiesReadBy(step: Step): readonly string[] {
-  if (step.kind === 'arrange') return step.order.map(({ name }) => name);
-  if (step.kind !== 'group') return step.expression.properties;
-  return step.properties.concat(step.reducers.flatMap(([, reducer]) => reducer.properties));
-}
-
-/** Returns the names to load by alias, including the fields that steps use. Throws if a property is unknown. */
-function resolveProperties(request: AggregateRequest, index: IndexDefinition): Map<string, string> {
-  const load = new Map(request.load);
-  let known = new Set([...load.keys(), ...parseQuery(index, request.query).distanceNames]);
-  if (request.addsScores) known.add(SCORE);
-  let isGrouped = false;
-  for (const step of request.steps) {
-    for (const name of propertiesReadBy(step)) {
-      if (known.has(name)) continue;
-      if (!isGrouped && (name === KEY || findField(index, name) !== undefined)) load.set(name, name);
-      else if (isGrouped || !request.loadsAll)
-        throw new CommandError(
-          `Property \`${quote(name)}\` not loaded nor in ${isGrouped ? 'pipeline' : 'schema'}`,
-        );
-    }
-    if (step.kind === 'apply') known.add(step.alias);
-    if (step.kind === 'group') known = new Set(step.properties.concat(step.reducers.map(([alias]) => alias)));
-    isGrouped ||= step.kind === 'group';
-  }
-  return load;
-}
-
-/** Returns the first SORTBY and LIMIT if the slots can apply them, so that the other matches need not be fetched. */
-function slotArrangement({ steps, load }: AggregateRequest, index: IndexDefinition): ArrangeStep | undefined {
-  const step = steps.find(({ kind }) => kind !== 'apply');
-  if (step?.kind !== 'arrange' || step.order.length > 1) return undefined;
-  const name = step.order[0]?.name;
-  if (name === undefined) return step;
-  const isRedefined =
-    (load.get(name) ?? name) !== name ||
-    steps.some((other) => other.kind === 'apply' && other.alias === name);
-  return !isRedefined && findField(index, name)?.type === 'NUMERIC' ? step : undefined;
-}
-
+/** `args` are those from which the request was parsed. */
 export async function readSource(
   coordinator: Coordinator,
   name: string,
   request: AggregateRequest,
+  args: readonly string[],
   budget: Budget,
 ): Promise<Source> {
-  let load: (readonly [alias: string, name: string])[] = [];
-  const { index, hits, total } = await fetchDocuments(coordinator, name, budget, (definition) => {
-    load = [...resolveProperties(request, definition)];
-    const arrangement = slotArrangement(request, definition);
-    return {
-      ...request.query,
-      sortBy: arrangement?.order[0],
-      limit: arrangement === undefined ? Number.POSITIVE_INFINITY : arrangement.offset + arrangement.count,
-      isScored: request.addsScores,
-      loadsAll: request.loadsAll,
-      load: load
-        .filter(([, source]) => source !== KEY)
-        .map(([, source]) => findField(definition, source)?.identifier ?? source),
-    };
+  let plan = new AggregatePlan(request, coordinator.requireIndex(await coordinator.readCatalog(), name));
+  const results = plan.runsInSlots
+    ? await coordinator.list(name, () => ({ kind: 'aggregate', args }))
+    : undefined;
+  if (results !== undefined) return mergeResults(plan, results, budget);
+  const { index, hits, total } = await fetchDocuments(coordinator, name, (definition) => {
+    if (definition !== plan.index) plan = new AggregatePlan(request, definition);
+    return plan.search;
   });
-  const numericNames = new Set(
-    index.fields.filter(({ type }) => type === 'NUMERIC').map((field) => field.name),
-  );
-  const typed = (source: string, text: string): Value =>
-    numericNames.has(source) ? (parseNumber(text) ?? text) : text;
   const rows: Row[] = [];
   await budget.forEach(hits, (hit) => {
-    const row: Row = new Map(hit.distances);
-    if (request.addsScores) row.set(SCORE, hit.score);
-    for (const [field, text] of hit.content ?? []) row.set(field, text);
-    let at = 0;
-    for (const [alias, source] of load) {
-      const text = source === KEY ? hit.key : hit.loaded?.[at++];
-      const distance = hit.distances?.find(([distanceName]) => distanceName === source)?.[1];
-      if (distance !== undefined) row.set(alias, distance);
-      else if (typeof text === 'string') row.set(alias, typed(source, text));
-    }
-    for (const value of row.values()) budget.keep(value);
-    rows.push(row);
+    rows.push(plan.rowOf(hit));
+    for (const value of rows.at(-1)!.values()) budget.keep(value);
   });
-  return { index, rows, total };
+  return {
+    index,
+    rows,
+    total,
+    steps: request.steps.map((step) => (step === plan.page ? { ...step, offset: 0 } : step)),
+  };
+}
+
+async function mergeResults(
+  { index, request, barrier }: AggregatePlan,
+  results: readonly ListResult<unknown>[],
+  budget: Budget,
+): Promise<Source> {
+  const last = request.steps[barrier];
+  if (last?.kind === 'group') {
+    const grouper = new Grouper(last, budget);
+    for (const { hits } of results) await budget.forEach(hits, (part) => grouper.merge(valueFromJson(part)));
+    const rows = await grouper.rows();
+    return { index, rows, total: rows.length, steps: request.steps.slice(barrier + 1) };
+  }
+  const [parts, rows]: [RowPart[], Row[]] = [[], []];
+  for (const { hits } of results)
+    await budget.forEach(hits, (part) => parts.push(budget.keep(valueFromJson(part)) as RowPart));
+  await budget.forEach(await budget.sort(parts, ([a], [b]) => compareNaturally(a, b)), ([, entries]) =>
+    rows.push(new Map(entries)),
+  );
+  return { index, rows, total: sumOf(results, ({ total }) => total), steps: request.steps.slice(barrier) };
 }

@@ -1,4 +1,5 @@
 /** The values in the rows of an aggregation, and their conversions. Strings are latin1. */
+
 import { parseNumber } from '../arguments.js';
 import { formatNumber } from '../commands/query-options.js';
 
@@ -54,4 +55,17 @@ export function compareValues(a: Value, b: Value): number {
 export function compareForSort(a: Value, b: Value, isDescending: boolean): number {
   if (a === null || b === null) return Number(a === null) - Number(b === null);
   return isDescending ? compareValues(b, a) : compareValues(a, b);
+}
+
+/** JSON has no infinities and no NaN. */
+export function valueToJson(value: Value): unknown {
+  if (isList(value)) return value.map(valueToJson);
+  return typeof value === 'number' && !Number.isFinite(value) ? { number: String(value) } : value;
+}
+
+export function valueFromJson(json: unknown): Value {
+  if (Array.isArray(json)) return json.map(valueFromJson);
+  return typeof json === 'object' && json !== null
+    ? Number((json as { number: string }).number)
+    : (json as Value);
 }

@@ -1,4 +1,5 @@
 /** The commands that change or list the indexes and aliases of a table. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { latin1, OK, type Reply } from '../../resp/reply.js';
 import { fromLatin1, toArgs } from '../../util/bytes.js';
@@ -6,7 +7,7 @@ import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator } from '../coordinator.js';
 import { type Catalog, findIndex } from '../index/catalog.js';
 import type { IndexDefinition } from '../index/definition.js';
-import { TIMEOUT_MS_MAX } from '../query/sources.js';
+import { DEFAULT_TIMEOUT_MS } from '../messages.js';
 import { waitForBackfill } from './backfill-wait.js';
 import { parseCreate, parseFields } from './schema.js';
 
@@ -105,7 +106,7 @@ async function deleteDocuments(coordinator: Coordinator, name: string): Promise<
         isScored: false,
         loadsAll: false,
         load: [],
-        timeoutMs: TIMEOUT_MS_MAX,
+        timeoutMs: DEFAULT_TIMEOUT_MS,
       };
     });
     // Clients may keep adding documents, so the first count limits the loop.

@@ -1,31 +1,25 @@
 /** The options that FT.SEARCH and FT.AGGREGATE share. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { type ArgumentReader, quote } from '../arguments.js';
-import type { QueryText } from '../messages.js';
-import { TIMEOUT_MS_MAX } from '../query/sources.js';
+import { SCORERS, type ScorerName } from '../engine/scorers.js';
+import { DEFAULT_TIMEOUT_MS, type QueryText } from '../messages.js';
 import { parseLanguage } from './schema.js';
 
 /** The maximum number of results, including those that an offset skips. */
 export const RESULTS_MAX = 1_000_000;
 const DIALECT_MAX = 4;
-const SUPPORTED_SCORERS = ['BM25STD', 'BM25'];
-const OTHER_SCORERS = [
-  'TFIDF',
-  'TFIDF.DOCNORM',
-  'BM25STD.NORM',
-  'BM25STD.TANH',
-  'DISMAX',
-  'DOCSCORE',
-  'HAMMING',
-];
+/** `TIMEOUT 0` stands for this. */
+const TIMEOUT_MS_MAX = 24 * 3_600_000;
 
 export type QueryOptions = { -readonly [Name in keyof QueryText]: QueryText[Name] } & {
   timeoutMs: number;
-  scorer?: string;
+  /** True if the client has set the timeout, which then includes the wait for a turn. */
+  hasOwnTimeout?: boolean;
 };
 
 export function defaultQueryOptions(text: string): QueryOptions {
-  return { text, filters: [], params: [], dialect: 1, timeoutMs: TIMEOUT_MS_MAX };
+  return { text, filters: [], params: [], dialect: 1, timeoutMs: DEFAULT_TIMEOUT_MS };
 }
 
 /** Consumes the next option and returns true, if it is one of the shared options. */
@@ -36,7 +30,10 @@ export function acceptQueryOption(input: ArgumentReader, options: QueryOptions):
   else if (input.accept('SLOP')) options.slop = input.integer('SLOP', -1);
   else if (input.accept('DIALECT')) options.dialect = input.integer('DIALECT', 1, DIALECT_MAX);
   else if (input.accept('TIMEOUT'))
-    options.timeoutMs = Math.min(input.integer('TIMEOUT') || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX);
+    [options.timeoutMs, options.hasOwnTimeout] = [
+      Math.min(input.integer('TIMEOUT') || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX),
+      true,
+    ];
   else if (input.accept('PARAMS')) options.params = parseParams(input.list('PARAMS'));
   else if (input.accept('LANGUAGE')) options.language = parseLanguage(input);
   else if (input.accept('SCORER')) options.scorer = parseScorer(input);
@@ -44,16 +41,10 @@ export function acceptQueryOption(input: ArgumentReader, options: QueryOptions):
   return true;
 }
 
-function parseScorer(input: ArgumentReader): string {
+function parseScorer(input: ArgumentReader): ScorerName {
   const scorer = input.keyword('SCORER');
-  if (SUPPORTED_SCORERS.includes(scorer) || OTHER_SCORERS.includes(scorer)) return scorer;
+  if (Object.hasOwn(SCORERS, scorer)) return scorer as ScorerName;
   throw new CommandError(`No such scorer ${quote(scorer)}`);
-}
-
-/** Call it only if the result depends on scores, because redis-py names TFIDF in every aggregation. */
-export function requireSupportedScorer({ scorer }: QueryOptions): void {
-  if (scorer !== undefined && !SUPPORTED_SCORERS.includes(scorer))
-    throw new CommandError(`ERR the scorer ${scorer} is not supported; use BM25STD`);
 }
 
 function parseParams(list: readonly string[]): QueryText['params'] {

@@ -1,4 +1,5 @@
 /** FT.SEARCH. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { array, double, EMPTY_ARRAY, either, integer, latin1, NULL, type Reply } from '../../resp/reply.js';
 import { pushAll } from '../../util/lists.js';
@@ -14,7 +15,6 @@ import {
   parseAliasedNames,
   type QueryOptions,
   RESULTS_MAX,
-  requireSupportedScorer,
 } from './query-options.js';
 import { unsupported } from './schema.js';
 
@@ -53,7 +53,9 @@ export async function search(coordinator: Coordinator, input: ArgumentReader): P
     checkLimits(request.query);
   }
   if (request.returned?.length === 0) request.flags.add('NOCONTENT');
-  return searchReply(request, await coordinator.query(name, (index) => planQuery(request, index)));
+  return coordinator.inTurn(request.query, async () =>
+    searchReply(request, await coordinator.query(name, (index) => planQuery(request, index))),
+  );
 }
 
 /** Parsing does not yield, and its time grows with the product of these counts and the size of the command. */
@@ -98,11 +100,12 @@ function planQuery(
   index: IndexDefinition,
 ): SlotQuery {
   const isScored = count > 0 && (sortBy === undefined || flags.has('WITHSCORES'));
-  if (isScored) requireSupportedScorer(query);
+
   const hasContent = !flags.has('NOCONTENT');
   return {
     ...query,
     sortBy,
+    offset: count === 0 ? 0 : offset,
     limit: count === 0 ? 0 : offset + count,
     isScored,
     loadsAll: hasContent && returned === undefined,
@@ -138,7 +141,7 @@ function sortKeyOf({ sortBy }: SearchRequest, index: IndexDefinition, { sortValu
 function searchReply(request: SearchRequest, { index, total, hits }: MergedResult): Reply {
   const { flags } = request;
   const flat: Reply[] = [integer(total)];
-  const results = hits.slice(request.offset).map((hit) => {
+  const results = hits.map((hit) => {
     const entries: [string, Reply][] = [['id', latin1(hit.key)]];
     if (flags.has('WITHSCORES')) entries.push(['score', double(hit.score)]);
     if (flags.has('WITHPAYLOADS')) entries.push(['payload', NULL]);

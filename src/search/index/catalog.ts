@@ -3,6 +3,7 @@
  * own background work, in one internal record. The copy of the table's first slot is authoritative
  * (`search/coordinator.ts`).
  */
+
 import type { ScanPosition } from '../../slot/model/txn.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import { type IndexDefinition, scannedFieldCount } from './definition.js';
@@ -18,7 +19,7 @@ export interface IndexRecord {
   readonly catalog: Catalog;
   /** Changes with every change to the record, so that a background step cannot be applied to the wrong state. */
   readonly revision: number;
-  /** The indexes that may lack entries for the keys at or after `from`. An absent `from` is the first key. */
+  /** The indexes of feature level 7 that may lack postings for the keys at or after `from`. An absent `from` is the first key. */
   readonly backfill?: {
     readonly ids: readonly number[];
     readonly from?: ScanPosition;
@@ -34,16 +35,16 @@ const EMPTY_RECORD: IndexRecord = {
   garbage: [],
 };
 
-const decoded = new WeakMap<Buffer, IndexRecord>();
+const decoded = new WeakMap<Buffer, unknown>();
+
+/** Returns the same object for the same buffer. */
+export function decodeJsonRecord<Value>(bytes: Buffer | undefined): Value | undefined {
+  if (bytes !== undefined && !decoded.has(bytes)) decoded.set(bytes, JSON.parse(toLatin1(bytes)));
+  return bytes && (decoded.get(bytes) as Value);
+}
 
 export function decodeIndexRecord(bytes: Buffer | undefined): IndexRecord {
-  if (bytes === undefined) return EMPTY_RECORD;
-  let record = decoded.get(bytes);
-  if (record === undefined) {
-    record = JSON.parse(toLatin1(bytes)) as IndexRecord;
-    decoded.set(bytes, record);
-  }
-  return record;
+  return decodeJsonRecord(bytes) ?? EMPTY_RECORD;
 }
 
 export function encodeIndexRecord({ catalog, revision, backfill, garbage }: IndexRecord): Buffer {

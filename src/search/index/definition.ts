@@ -9,7 +9,7 @@ export interface IndexDefinition {
   readonly name: string;
   readonly keyType: 'HASH' | 'JSON';
   readonly prefixes: readonly string[];
-  /** Only English is stemmed. */
+
   readonly language: string;
   readonly score: number;
   /** Absent if the index uses the default stop words. */

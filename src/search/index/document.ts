@@ -1,4 +1,5 @@
 /** Reads the values of an index's fields from a hash or a JSON document. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { type JsonDocument, openDocument } from '../../commands/json/document.js';
 import { evaluatePath } from '../../commands/json/path.js';
@@ -6,8 +7,9 @@ import { type Path, parsePath } from '../../commands/json/path-parser.js';
 import { jsonText } from '../../commands/json/stringify.js';
 import { childrenOf, isArray, isNumeric, type Json } from '../../commands/json/values.js';
 import { fromKeyName } from '../../slot/model/key-encoding.js';
-import type { View } from '../../slot/model/txn.js';
+import { PageFault, type PageNeed, type View } from '../../slot/model/txn.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import { pushAll } from '../../util/lists.js';
 import { fromUtf8, toUtf8 } from '../arguments.js';
 import { coversKey, type Field, type IndexDefinition, type VectorField } from './definition.js';
 import { encodeVector, vectorBytes } from './vectors.js';
@@ -19,6 +21,7 @@ export type FieldValues = readonly string[] | 'invalid';
 export interface Document {
   /** Returns the values of each field of the index. */
   values(): readonly FieldValues[];
+  valuesOf(field: number): FieldValues;
   /** Returns a hash field or the value at a JSONPath, as a reply shows it. `asArray` returns all matches as JSON. */
   get(identifier: string, asArray?: boolean): string | undefined;
   /** Returns the entire content as pairs of name and value. */
@@ -45,18 +48,22 @@ function hashDocument(index: IndexDefinition, view: View, key: Buffer): Document
           index,
           index.fields.map(({ identifier }) => fromLatin1(identifier)),
         );
-      return hash.getAll(hashFieldNames.get(index)!).map((value, at) => {
-        if (value === undefined) return [];
-        const field = index.fields[at]!;
-        return field.type === 'VECTOR' && value.length !== vectorBytes(field) ? 'invalid' : [toLatin1(value)];
-      });
+      return hash
+        .getAll(hashFieldNames.get(index)!)
+        .map((value, at) => hashFieldValues(index.fields[at]!, value));
     },
+    valuesOf: (at) => hashFieldValues(index.fields[at]!, hash.get(fromLatin1(index.fields[at]!.identifier))),
     get: (identifier) => {
       const value = hash.get(fromLatin1(identifier));
       return value && toLatin1(value);
     },
     content: () => Array.from(hash.all(), (pair) => [toLatin1(pair.key), toLatin1(pair.value)]),
   };
+}
+
+function hashFieldValues(field: Field, value: Buffer | undefined): FieldValues {
+  if (value === undefined) return [];
+  return field.type === 'VECTOR' && value.length !== vectorBytes(field) ? 'invalid' : [toLatin1(value)];
 }
 
 const PARSED_PATHS_MAX = 10_000;
@@ -96,6 +103,7 @@ function jsonDocument(index: IndexDefinition, document: JsonDocument): Document 
   };
   return {
     values: () => index.fields.map((field) => jsonFieldValues(field, select(field.identifier))),
+    valuesOf: (at) => jsonFieldValues(index.fields[at]!, select(index.fields[at]!.identifier)),
     get,
     content: (asArray) => [['$', get('$', asArray) ?? 'null']],
   };
@@ -126,4 +134,38 @@ function jsonVectors(field: VectorField, matches: readonly Json[]): FieldValues 
     vectors.push(encodeVector(field, elements.map(Number)));
   }
   return vectors;
+}
+
+export function readFromView<Result>(
+  index: IndexDefinition,
+  view: View,
+  names: readonly string[],
+  read: (document: Document, name: string) => Result,
+): Map<string, Result> {
+  view.prefetch(names.map(fromKeyName));
+  const results = new Map<string, Result>();
+  mapWithOneFault(names, (name) => {
+    const document = openIndexedDocument(index, view, name);
+    if (document !== undefined) results.set(name, read(document, name));
+  });
+  return results;
+}
+
+/** Like `map`, but combines the page faults of all items, so that their data is loaded together. */
+export function mapWithOneFault<Item, Result>(
+  items: readonly Item[],
+  convert: (item: Item) => Result,
+): Result[] {
+  const results: Result[] = [];
+  const needs: PageNeed[] = [];
+  for (const item of items) {
+    try {
+      results.push(convert(item));
+    } catch (error) {
+      if (!(error instanceof PageFault)) throw error;
+      pushAll(needs, error.needs);
+    }
+  }
+  if (needs.length > 0) throw new PageFault(needs);
+  return results;
 }

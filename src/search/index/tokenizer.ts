@@ -1,9 +1,11 @@
 /**
- * Splits text into words, as RediSearch does. Replicas must compute the same words, and must later find the same
- * words again in order to delete them, so any change here is a change of the disk format. Text is UTF-8 in a
- * latin1 string.
+ * Splits text into words, as RediSearch does. A query finds stored words only if it computes the same ones, so any change
+ * here is a change of the disk format. Text is UTF-8 in a latin1 string.
+ *
+ * Chinese and Japanese have no spaces. Each of their characters is therefore a word, and is also indexed together with
+ * the next one. A query for several characters is a phrase of such bigrams.
  */
-import { stem } from 'porter2';
+
 import { fromUtf8, isAscii, toUtf8 } from '../arguments.js';
 import type { IndexDefinition } from './definition.js';
 
@@ -11,13 +13,20 @@ const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
   `a an and are as at be but by for if in into is it no not of on or such that the their then there these they
   this to was will with`.split(/\s+/),
 );
-
-/** A run of letters, digits, underscores, non-ASCII bytes and characters that a backslash escapes. */
-const WORD_PART = /\\.|[\w\x80-\xff]+/gs;
 /** The Latin, Greek and Cyrillic letters whose case mapping is the same in every Unicode version that Node uses. */
 const FOLDED_LETTERS = /[A-Z\u00c0-\u052f\u1e00-\u1eff]/g;
-const STEMMED_LENGTH_MIN = 4;
-const STEMMED_LENGTH_MAX = 100;
+const IS_WORD_BYTE = Uint8Array.from({ length: 256 }, (_, byte) =>
+  Number(/[\w\x80-\xff]/.test(String.fromCharCode(byte))),
+);
+const BACKSLASH = 0x5c;
+
+/** Han characters and kana. Unicode properties would depend on the version of Node.js. */
+const UNSPACED =
+  '\u3005-\u3007\u3041-\u30fa\u30fc-\u30ff\u3400-\u9fff\uf900-\ufaff\uff66-\uff9f\u{20000}-\u{323af}';
+const WIDE_PUNCTUATION =
+  '\u2014-\u2026\u3000-\u3004\u3008-\u303f\u30fb\uff01-\uff0f\uff1a-\uff20\uff3b-\uff40\uff5b-\uff65';
+const HAS_UNSPACED = new RegExp(`[${UNSPACED}\u3000-\u303f\uff01-\uff65]`, 'u');
+const PIECE = new RegExp(`([${UNSPACED}])(?=([${UNSPACED}]?))|[^${UNSPACED}${WIDE_PUNCTUATION}]+`, 'gu');
 
 export function foldCase(bytes: string): string {
   if (isAscii(bytes)) return bytes.toLowerCase();
@@ -27,25 +36,71 @@ export function foldCase(bytes: string): string {
   return fromUtf8(text.replace(FOLDED_LETTERS, (letter) => letter.toLowerCase()));
 }
 
-/** Returns the words in lower case, including stop words. */
-export function splitWords(text: string): string[] {
-  const words: string[] = [];
-  let end = -1;
-  for (const { 0: part, index } of text.matchAll(WORD_PART)) {
-    const characters = part[0] === '\\' ? part[1]! : part;
-    if (index === end) words[words.length - 1] += characters;
-    else words.push(characters);
-    end = index + part.length;
+/** Finds the runs of letters, digits, underscores, non-ASCII bytes and characters that a backslash escapes. */
+export class WordScanner {
+  /** The bounds of the latest word in the text. */
+  start = 0;
+  end = 0;
+  readonly isAscii: boolean;
+  private readonly text: string;
+
+  constructor(text: string) {
+    this.isAscii = isAscii(text);
+    this.text = this.isAscii ? text.toLowerCase() : text;
   }
-  return words.map(foldCase);
+
+  /** Returns the next word in lower case, even if it is a stop word. */
+  next(): string | undefined {
+    const { text } = this;
+    let start = this.end;
+    let at = start;
+    let hasEscapes = false;
+    for (; at < text.length; at++) {
+      const byte = text.charCodeAt(at);
+      if (IS_WORD_BYTE[byte] === 1) continue;
+      if (byte === BACKSLASH && at + 1 < text.length) {
+        hasEscapes = true;
+        at++;
+      } else if (at > start) break;
+      else start++;
+    }
+    this.start = start;
+    this.end = at;
+    if (at === start) return undefined;
+    const word = hasEscapes ? text.slice(start, at).replace(/\\(.)/gs, '$1') : text.slice(start, at);
+    return this.isAscii ? word : foldCase(word);
+  }
+}
+
+export function splitWords(text: string): string[] {
+  const scanner = new WordScanner(text);
+  const words: string[] = [];
+  for (let word = scanner.next(); word !== undefined; word = scanner.next()) words.push(word);
+  return words;
+}
+
+export interface Piece {
+  readonly text: string;
+  /** True for a single Chinese or Japanese character. */
+  readonly isUnspaced: boolean;
+  /** Set if another such character follows. */
+  readonly bigram: string | undefined;
+}
+
+export function hasUnspacedText(word: string): boolean {
+  return /[\xe3-\xf0]/.test(word) && HAS_UNSPACED.test(toUtf8(word));
+}
+
+/** Divides a word for which `hasUnspacedText` is true. */
+export function* piecesOf(word: string): Generator<Piece, undefined> {
+  for (const [text, character, next] of toUtf8(word).matchAll(PIECE))
+    yield {
+      text: fromUtf8(text),
+      isUnspaced: character !== undefined,
+      bigram: next ? fromUtf8(text + next) : undefined,
+    };
 }
 
 export function isStopWord({ stopWords }: IndexDefinition, word: string): boolean {
   return stopWords === undefined ? DEFAULT_STOP_WORDS.has(word) : stopWords.includes(word);
-}
-
-/** Returns the word itself if it has no other stem. */
-export function stemOf({ language }: Pick<IndexDefinition, 'language'>, word: string): string {
-  const isStemmed = word.length >= STEMMED_LENGTH_MIN && word.length <= STEMMED_LENGTH_MAX;
-  return isStemmed && language === 'english' && isAscii(word) ? stem(word) : word;
 }

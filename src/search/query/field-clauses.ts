@@ -1,8 +1,9 @@
 /** Parses what follows the name of a TAG, NUMERIC, GEO or VECTOR field in a query. */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { quote } from '../arguments.js';
 import type { TagField, VectorField } from '../index/definition.js';
-import { normalizeTag } from '../index/postings.js';
+import { normalizeTag } from '../index/field-values.js';
 import { vectorBytes } from '../index/vectors.js';
 import { removeEscapes, type Scanner, toNumber } from './scanner.js';
 import type { Bound, Pattern, QueryNode } from './syntax.js';

@@ -4,10 +4,13 @@
  * In dialect 2 and later, `a b | c d` is `(a b) | (c d)`, and `-`, `~` and `@field:` apply to the next operand. In
  * dialect 1, a run of plain words is one operand, and `|` binds more tightly than the intersection of operands.
  */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { quote } from '../arguments.js';
 import type { Field, IndexDefinition } from '../index/definition.js';
-import { foldCase, isStopWord, splitWords, stemOf } from '../index/tokenizer.js';
+import { truncateTerm } from '../index/field-values.js';
+import { stemOf } from '../index/stemming.js';
+import { foldCase, hasUnspacedText, isStopWord, piecesOf, splitWords } from '../index/tokenizer.js';
 import type { QueryText } from '../messages.js';
 import {
   affixPattern,
@@ -51,6 +54,7 @@ class Parser {
   private readonly scanner: Scanner;
   private readonly distanceNames: string[] = [];
   private readonly inFields: Scope;
+  private hasRanges = false;
   private depth = 0;
   private operands = 0;
 
@@ -70,7 +74,7 @@ class Parser {
     const root = this.peek() === '' ? NOTHING : (this.expression(this.inFields) ?? NOTHING);
     const knn = scanner.accept('=>') ? this.knn() : undefined;
     if (this.peek() !== '') throw scanner.syntaxError();
-    return { root, distanceNames, ...(knn && { knn }) };
+    return { root, distanceNames, hasVectors: this.hasRanges || knn !== undefined, ...(knn && { knn }) };
   }
 
   /** Returns the next meaningful character. */
@@ -173,12 +177,14 @@ class Parser {
     const pattern = this.wordPattern();
     const isExact = pattern.kind === 'exact';
     if (isExact && this.isSkipped(pattern.text)) return undefined;
+    if (pattern.kind !== 'fuzzy' && pattern.kind !== 'wildcard' && this.isDivided(pattern.text))
+      return this.sequence([pattern], fields);
     const { isVerbatim, language = this.index.language } = this.options;
     return {
       kind: 'word',
       pattern,
       fields,
-      stem: isExact && !isVerbatim ? stemOf({ language }, pattern.text) : undefined,
+      stem: isExact && !isVerbatim ? stemOf({ language }, pattern.text, this.options.isLegacy) : undefined,
     };
   }
 
@@ -203,11 +209,26 @@ class Parser {
 
   private phrase(fields: Scope): QueryNode | undefined {
     const text = this.scanner.quoted();
-    const words = text === '' ? [''] : splitWords(text).filter((word) => !this.isSkipped(word));
-    const children = words.map((word): QueryNode => {
-      this.countOperand();
-      return { kind: 'word', pattern: { kind: 'exact', text: word }, fields };
-    });
+    const words = text === '' ? [''] : splitWords(text);
+    return this.sequence(
+      words.map((word) => ({ kind: 'exact', text: word })),
+      fields,
+    );
+  }
+
+  private isDivided(word: string): boolean {
+    return this.options.isLegacy !== true && hasUnspacedText(word);
+  }
+
+  /** Matches the patterns at consecutive positions. */
+  private sequence(patterns: readonly Pattern[], fields: Scope): QueryNode | undefined {
+    const children = patterns
+      .flatMap((pattern) => (this.isDivided(pattern.text) ? dividePattern(pattern) : [pattern]))
+      .filter(({ kind, text }) => kind !== 'exact' || text === '' || !this.isSkipped(text))
+      .map((pattern): QueryNode => {
+        this.countOperand();
+        return { kind: 'word', pattern, fields };
+      });
     return children.length > 1 ? { kind: 'and', children, slop: 0, isInOrder: true } : children[0];
   }
 
@@ -246,6 +267,7 @@ class Parser {
         `Syntax error at offset ${scanner.at}: ${quote(field.name)} is a ${field.type} field`,
       );
     if (field.type === 'TAG') return parseTags(scanner, field, number);
+    this.hasRanges ||= field.type === 'VECTOR';
     if (field.type === 'VECTOR') return parseVectorRange(scanner, field, number);
     return field.type === 'GEO' ? parseGeoRadius(scanner, number) : parseNumericRange(scanner, number);
   }
@@ -303,4 +325,17 @@ class Parser {
       effort: effort === undefined ? undefined : toNumber(effort),
     };
   }
+}
+
+/** Divides Chinese or Japanese text. Such characters match anywhere in a word, so a star matters only next to other letters. */
+function dividePattern({ kind, text }: Pattern): readonly Pattern[] {
+  const pieces = [...piecesOf(truncateTerm(text))];
+  return pieces.map((piece, at) => {
+    if (piece.isUnspaced) return { kind: 'exact', text: piece.bigram ?? piece.text };
+    return affixPattern(
+      piece.text,
+      at === 0 && (kind === 'suffix' || kind === 'infix'),
+      at === pieces.length - 1 && (kind === 'prefix' || kind === 'infix'),
+    );
+  });
 }

@@ -1,5 +1,6 @@
 /** Matches words and tags against prefix, suffix, wildcard and fuzzy patterns. */
-import { toUtf8 } from '../arguments.js';
+
+import { fromUtf8, toUtf8 } from '../arguments.js';
 import type { Pattern } from './syntax.js';
 
 /** As in Redis, a shorter prefix, suffix or infix matches nothing. */
@@ -29,11 +30,12 @@ export function matchesPattern(pattern: Pattern, text: string): boolean {
     case 'infix':
       return text.includes(pattern.text);
   }
+  if (pattern.kind === 'wildcard' && pattern.text === '*') return true;
   if (Math.max(text.length, pattern.text.length) > COMPARED_LENGTH_MAX) return false;
-  const [wanted, actual] = [[...toUtf8(pattern.text)], [...toUtf8(text)]];
+
   return pattern.kind === 'fuzzy'
-    ? isWithinDistance(wanted, actual, pattern.distance)
-    : matchesWildcard(wanted, actual);
+    ? new TermMatcher(pattern).test(text) === true
+    : matchesWildcard([...toUtf8(pattern.text)], [...toUtf8(text)]);
 }
 
 /** On a mismatch, it lets the most recent star take one more character. */
@@ -51,18 +53,44 @@ function matchesWildcard(pattern: readonly string[], text: readonly string[]): b
   return pattern.slice(at).every((character) => character === '*');
 }
 
-/** Checks the Levenshtein distance. */
-function isWithinDistance(a: readonly string[], b: readonly string[], distance: number): boolean {
-  if (Math.abs(a.length - b.length) > distance) return false;
-  let previous = Array.from({ length: b.length + 1 }, (_, at) => at);
-  for (let i = 1; i <= a.length; i++) {
-    const current = [i];
-    for (let j = 1; j <= b.length; j++)
-      current.push(
-        Math.min(previous[j]! + 1, current[j - 1]! + 1, previous[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1)),
-      );
-    if (current.every((cost) => cost > distance)) return false;
-    previous = current;
+/** Tests the terms of a dictionary. For a fuzzy pattern, consecutive terms share the work for their common prefix. */
+export class TermMatcher {
+  private readonly wanted: readonly string[];
+  /** The characters of the previous term, and for each of its prefixes the Levenshtein distances to those of the pattern. */
+  private readonly characters: string[] = [];
+  private readonly rows: number[][];
+
+  constructor(private readonly pattern: Pattern) {
+    this.wanted = pattern.kind === 'fuzzy' ? [...toUtf8(pattern.text)] : [];
+    this.rows = [[0, ...this.wanted.map((_, at) => at + 1)]];
   }
-  return previous[b.length]! <= distance;
+
+  /** Instead of false, it may return a prefix of the term with which no match starts. */
+  test(term: string): boolean | string {
+    const { pattern, characters, rows, wanted } = this;
+    if (pattern.kind !== 'fuzzy') return matchesPattern(pattern, term);
+    if (Math.max(term.length, pattern.text.length) > COMPARED_LENGTH_MAX) return false;
+    let depth = 0;
+    for (const character of toUtf8(term)) {
+      if (characters[depth] !== character) {
+        characters.length = depth;
+        characters.push(character);
+        rows[depth + 1] = this.nextRow(rows[depth]!, character);
+      }
+      if (rows[++depth]!.some((cost) => cost <= pattern.distance)) continue;
+      const prefix = fromUtf8(characters.slice(0, depth).join(''));
+      // They differ if the term is not valid UTF-8.
+      return term.startsWith(prefix) && prefix;
+    }
+    return rows[depth]![wanted.length]! <= pattern.distance;
+  }
+
+  private nextRow(previous: readonly number[], character: string): number[] {
+    const row = [previous[0]! + 1];
+    for (let at = 0; at < this.wanted.length; at++)
+      row.push(
+        Math.min(previous[at + 1]! + 1, row[at]! + 1, previous[at]! + Number(this.wanted[at] !== character)),
+      );
+    return row;
+  }
 }

@@ -6,6 +6,8 @@ export interface Query {
   readonly knn?: Knn;
   /** The names of the distances that the query yields. */
   readonly distanceNames: readonly string[];
+  /** True if it has a KNN or `VECTOR_RANGE` clause. */
+  readonly hasVectors: boolean;
 }
 
 export interface VectorProbe {

@@ -319,8 +319,7 @@ export class EntryExecution<R> {
     const cached = this.state.findHead(name);
     if (cached === undefined) throw new PageFault([expiringRecord(due)]);
     if (cached !== 'absent' && hasExpired(expiryOf(cached.record), this.entry.timeMs)) {
-      const indexRecord = this.state.internal.get(INDEX_RECORD);
-      if (indexRecord !== undefined) this.indexUpdater.onDelete(indexRecord, name);
+      if (this.state.internal.get(INDEX_RECORD) !== undefined) this.indexUpdater.onDelete(name);
       this.onKeyExpired(cached);
       return this.state.publish(name, undefined);
     }
@@ -426,7 +425,7 @@ export class EntryExecution<R> {
     const eviction = command.kind === 'evict' ? this.withEvictableKeys(command) : undefined;
     const reply =
       command.kind === 'index'
-        ? this.indexUpdater.apply(txn, command.message)
+        ? this.indexUpdater.apply(command.message, this.entry.featureLevel)
         : this.stateMachine.applyInternal(txn, eviction ?? command);
     const expired = eviction?.keys.flatMap((key) => this.findExpired(key) ?? []) ?? [];
     this.publish(txn);
@@ -481,8 +480,7 @@ export class EntryExecution<R> {
   }
 
   private updateIndexes(txn: WriteTxn): void {
-    const indexRecord = this.state.internal.get(INDEX_RECORD);
-    if (indexRecord !== undefined) this.indexUpdater.onCommit(indexRecord, txn);
+    if (this.state.internal.get(INDEX_RECORD) !== undefined) this.indexUpdater.onCommit(txn);
   }
 
   private publish(txn: WriteTxn): void {

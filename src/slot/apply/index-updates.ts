@@ -2,66 +2,86 @@
  * Keeps a slot's secondary indexes in step with its keys. The updates are computed before a command's changes are
  * published, because reading the old and new values may cause a page fault, which restarts the command.
  */
+
+import { pushAll } from '../../util/lists.js';
 import { fromKeyName } from '../model/key-encoding.js';
 import { containsKey } from '../model/position.js';
-import { INDEX_RECORD, type Indexer, type KeyUpdate } from '../model/secondary-index.js';
-import { PageFault, type PageNeed } from '../model/txn.js';
+import type { DerivedIndex, IndexedState, Indexer, KeyUpdate } from '../model/secondary-index.js';
+import { PageFault, type PageNeed, type View } from '../model/txn.js';
+import { StateRecords } from '../state/index/index-reader.js';
 import type { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
+import { keySize } from '../state/usage/key-size.js';
 import { ReadView } from '../state/view.js';
 import type { WriteTxn } from '../state/write-txn.js';
 
-export class IndexUpdater<R> {
+export class IndexUpdater<R> extends StateRecords implements IndexedState {
   constructor(
-    private readonly state: SlotState,
+    state: SlotState,
     private readonly indexer: Indexer<R>,
     private readonly progress: LoadProgress,
-  ) {}
-
-  /** The published state at time 0, in which nothing has expired. */
-  private get before(): ReadView {
-    return new ReadView(this.state, 0, this.progress, 0);
-  }
-
-  /** A blind write leaves the value of a string unread. No index needs it. */
-  private beforeWriteOf(name: string): ReadView | undefined {
-    const cached = this.state.lookUp(name);
-    return typeof cached === 'object' && cached.lacksValue ? undefined : this.before;
+  ) {
+    super(state);
   }
 
   /** Call it immediately before the transaction commits. */
-  onCommit(record: Buffer, txn: WriteTxn): void {
-    if (txn.isCleared) return txn.putInternal(INDEX_RECORD, this.indexer.onFlush(record));
-    if (txn.dropsIndexes) return txn.putInternal(INDEX_RECORD, this.indexer.onDropAll(record));
-    const updates: KeyUpdate[] = [];
-    let needs: readonly PageNeed[] = [];
+  onCommit(txn: WriteTxn): void {
+    if (txn.isCleared) return this.indexer.onFlush(txn);
+    if (txn.dropsIndexes) return this.indexer.onDropAll(txn);
+    const effects: (() => void)[] = [];
+    const needs: PageNeed[] = [];
     txn.forEachWrittenKey((name) => {
       try {
-        const update = this.indexer.onWrite(record, name, this.beforeWriteOf(name), txn);
-        if (update !== undefined) updates.push(update);
+        this.indexer.onWrite(this, name, txn, effects);
       } catch (error) {
         if (!(error instanceof PageFault)) throw error;
-        needs = needs.concat(error.needs);
+        pushAll(needs, error.needs);
       }
     });
     if (needs.length > 0) throw new PageFault(needs);
-    for (const update of updates) this.state.postings.apply(update);
+    for (const effect of effects) effect();
   }
 
   /** Call it immediately before an expired key is removed. */
-  onDelete(record: Buffer, name: string): void {
-    const update = this.indexer.onWrite(record, name, this.beforeWriteOf(name), undefined);
-    if (update !== undefined) this.state.postings.apply(update);
+  onDelete(name: string): void {
+    const effects: (() => void)[] = [];
+    this.indexer.onWrite(this, name, undefined, effects);
+    for (const effect of effects) effect();
   }
 
   /** Applies a logged `index` command, which changes the definitions or advances background work. */
-  apply(txn: WriteTxn, message: Buffer): R {
+  apply(message: Buffer, featureLevel: number): R {
+    return this.indexer.apply(this, new ReadView(this.state, 0, this.progress, 0), message, featureLevel);
+  }
+
+  get derived(): Map<string, DerivedIndex> {
+    return this.state.postings.derived;
+  }
+
+  viewBeforeWrite(name: string, nowMs: number): View | undefined {
+    const cached = this.state.lookUp(name);
+    // A blind write leaves the value of a string unread. No index needs it.
+    if (cached === 'absent' || cached?.lacksValue) return undefined;
+    return new ReadView(this.state, nowMs, this.progress, nowMs);
+  }
+
+  sizeOf(name: string): number {
+    const cached = this.state.lookUp(name);
+    return typeof cached === 'object' ? keySize(name, cached.record) : 0;
+  }
+
+  ownsKey(name: string): boolean {
     const { ownership, range } = this.state;
-    // A split may have been logged after the leader chose the keys.
-    const ownsKey = (name: string): boolean => !ownership.isLogged || containsKey(range, fromKeyName(name));
-    const { reply, record, updates = [] } = this.indexer.apply(this.before, message, ownsKey);
-    for (const update of updates) this.state.postings.apply(update, true);
-    if (record !== undefined) txn.putInternal(INDEX_RECORD, record);
-    return reply;
+    return !ownership.isLogged || containsKey(range, fromKeyName(name));
+  }
+
+  putRow(name: string, value: string | undefined): void {
+    const { active } = this.state.buffer;
+    active.postings.put({ name, value });
+    if (value === undefined) active.mayReplaceRecords = true;
+  }
+
+  updatePostings(update: KeyUpdate, isBackground?: boolean): void {
+    this.state.postings.apply(update, isBackground);
   }
 }

@@ -49,7 +49,7 @@ export class InternalRecords {
   }
 
   /** Changes only the copy in memory. See `SlotState.publishInternal`. */
-  apply(changes: InternalChanges): void {
+  apply(changes: Iterable<readonly [string, Buffer | undefined]>): void {
     for (const [name, value] of changes) {
       const deltaBytes = (value?.length ?? 0) - (this.rows.get(name)?.length ?? 0);
       for (const [prefix, bytes] of this.bytesByPrefix)

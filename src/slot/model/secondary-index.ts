@@ -1,23 +1,38 @@
 /**
  * The interface between a slot (a shard) and the code that defines its secondary indexes (`search/`). The slot
- * stores the index entries, called *postings*, and one internal record that describes the indexes. It does not
- * interpret either. A slot without that record does no indexing work at all.
+ * stores their rows, called *postings*, and some internal records that describe them. It does not interpret either. A slot
+ * without the main record does no indexing work at all.
  *
- * A posting links a *term* to a key. It is a row of the slot, and is checkpointed together with that key:
+ * A posting has a *term*, and a key with which it stays in a split. A term that starts with four zero bytes is a block of a
+ * segment, and any other is an index entry of feature level 7:
  *
  *   u32 stateId | u16 0x8800 | term | key | u16 length of the term
  *
  * In memory, a posting's *row* is the part after the area. Rows, terms, keys and values are latin1 strings.
  */
+
 import type { Env } from '../../runtime/env.js';
 import type { Reservation } from '../../runtime/memory/account.js';
 import { fromLatin1 } from '../../util/bytes.js';
-import type { View } from './txn.js';
+import type { Interval, Position } from './position.js';
+import type { ScanPosition, Txn, View } from './txn.js';
 
-/** The name of the internal record. */
+/** The name of the main record. The names of the others start with it and a slash. */
 export const INDEX_RECORD = 'search';
 export const POSTING_AREA = 0x8800;
 const ROW_OFFSET = 6;
+
+export function isIndexRecord(name: string): boolean {
+  return name === INDEX_RECORD || name.startsWith(`${INDEX_RECORD}/`);
+}
+
+export function isIndexBlock(engineKey: Buffer): boolean {
+  return (
+    engineKey.length > ROW_OFFSET + 4 &&
+    engineKey.readUInt16BE(4) === POSTING_AREA &&
+    engineKey.readUInt32BE(ROW_OFFSET) === 0
+  );
+}
 
 export function postingRow(term: string, name: string): string {
   return term + name + String.fromCharCode(term.length >>> 8, term.length & 0xff);
@@ -70,38 +85,53 @@ export interface KeyUpdate {
   readonly changes: readonly PostingChange[];
 }
 
-export interface IndexCommandResult<R> {
-  readonly reply: R;
-  readonly record?: Buffer;
-  readonly updates?: readonly KeyUpdate[];
+export type IndexRecords = Pick<Txn, 'internal' | 'internalNames' | 'putInternal'>;
+
+/** Lets the indexer work on records that are not those of a running slot. */
+export function recordsIn(values: Map<string, Buffer>): IndexRecords {
+  return {
+    internal: (name) => values.get(name),
+    internalNames: (prefix) => [...values.keys()].filter((name) => name.startsWith(prefix)).sort(),
+    putInternal: (name, value) => void (value === undefined ? values.delete(name) : values.set(name, value)),
+  };
+}
+
+/** A slot that is applying an entry. Changes take effect at once, so none may precede a page fault. */
+export interface IndexedState extends IndexRecords, Pick<PostingReader, 'derived'> {
+  /** The state before the current command. It may be undefined if the key was not a document. At time 0, nothing has expired. */
+  viewBeforeWrite(name: string, nowMs: number): View | undefined;
+  /** The size of a written key before the current command. */
+  sizeOf(name: string): number;
+  ownsKey(name: string): boolean;
+  putRow(row: string, value: string | undefined): void;
+  /** Like `putRow`, and also tells the derived structures and the running queries. */
+  updatePostings(update: KeyUpdate, isBackground?: boolean): void;
 }
 
 /**
- * Computes postings. All methods are deterministic. The views include expired data that has not been removed yet,
- * because its postings still exist. Methods that take a view may throw `PageFault`.
+ * The changes that these methods make to records and rows are deterministic. The views include expired data that has not
+ * been removed yet, because it is still indexed. Methods that take a view may throw `PageFault`.
  */
 export interface Indexer<R> {
-  /** Returns undefined if no index covers the key. A view may be undefined if the key is not a document in it. */
-  onWrite(
-    record: Buffer,
-    name: string,
-    before: View | undefined,
-    after: View | undefined,
-  ): KeyUpdate | undefined;
-  /** Returns the record of a slot whose keys and postings have all been removed. */
-  onFlush(record: Buffer): Buffer;
-  /** Returns the record of a slot whose indexes are dropped, and whose postings have yet to be removed. */
-  onDropAll(record: Buffer): Buffer;
-  /** Returns the record of the slot that results from a merge. */
-  onMerge(target: Buffer | undefined, source: Buffer | undefined): Buffer | undefined;
+  /** Adds to `effects` what must be done once the write can no longer be restarted. */
+  onWrite(slot: IndexedState, name: string, after: View | undefined, effects: (() => void)[]): void;
+  /** All keys and postings have been removed. */
+  onFlush(records: IndexRecords): void;
+  /** The indexes are dropped, and their postings have yet to be removed. */
+  onDropAll(records: IndexRecords): void;
+  /** Turns a copy of a slot's records into those of one half. */
+  onSplit(records: IndexRecords, half: Interval): void;
+  /** Turns a copy of the target's records into those of the merged slot. It may also change those of the source. */
+  onMerge(target: IndexRecords, source: IndexRecords): void;
   /** Applies a logged `index` command. */
-  apply(view: View, message: Buffer, ownsKey: (name: string) => boolean): IndexCommandResult<R>;
+  apply(slot: IndexedState, view: View, message: Buffer, featureLevel: number): R;
 }
 
-/** An in-memory structure that a leader derives from postings, such as statistics. */
+/** A structure that only the leader has, such as the writer of an index. */
 export interface DerivedIndex {
-  /** Called immediately before the change is applied. */
-  onChange(change: PostingChange): void;
+  /** Called immediately before `updatePostings` applies the change. */
+  onChange?(change: PostingChange): void;
+  close?(): void;
 }
 
 /** A batch of postings in row order. `next` is the row at which the next batch starts, if there may be more. */
@@ -126,6 +156,52 @@ export interface PostingReader {
   yieldIfDue(): Promise<void> | undefined;
 }
 
+/** Only tests change these. */
+export interface IndexSettings {
+  readonly blockBytes: number;
+  /** The changed documents of an index are committed once they have this size, or after the delay. */
+  readonly batchBytes: number;
+  readonly commitDelayMs: number;
+  /** A run with fewer vectors is searched exactly. */
+  readonly clusteredVectorsMin: number;
+}
+
+export interface KeyListing {
+  readonly keys: readonly { readonly name: string; readonly bytes: number }[];
+  /** Undefined at the end of the slot. */
+  readonly next: ScanPosition | undefined;
+}
+
+/** The slot as the leader's index writers see it. */
+export interface IndexHost extends PostingReader {
+  readonly env: Env;
+  /** For reading only. */
+  readonly records: IndexRecords;
+  readonly settings: IndexSettings | undefined;
+  readonly entryBytesTarget: number;
+  readonly requestTimeoutMs: number;
+  /** Names the slot in the list of jobs. */
+  readonly subject: string;
+  readonly keyCount: number;
+  readonly isDiskLow: boolean;
+  readonly positionOf: (name: string) => Position;
+  /** Reports corruption, ignores `StateReplaced`, and treats any other error as fatal. */
+  readonly onFailed: (error: unknown) => void;
+  /** Throws `StateReplaced` if `derived` has been discarded. */
+  checkState(): void;
+  hasExpiredData(nowMs: number): boolean;
+  /** Reads a row that exists and does not change. */
+  read(row: string): Promise<Buffer>;
+  /** Like `read`. Returns undefined if that might block the event loop. */
+  readNow(row: string): Buffer | undefined;
+  /** Calls `read` on the current state, and again after each page fault. `names` are keys that it is going to read. */
+  withViewAt<Result>(nowMs: number, read: (view: View) => Result, names?: readonly string[]): Promise<Result>;
+  /** Lists about `count` keys. Resolves to undefined if it must be called again. */
+  listKeys(from: ScanPosition | undefined, count: number): Promise<KeyListing | undefined>;
+  /** Logs an `index` command ahead of the clients' writes, which may be slowed down for its sake. Returns false to be called again later. */
+  propose(message: Buffer): boolean;
+}
+
 /** The access that a query has to its slot. Writes continue while the query runs. */
 export interface IndexReader extends PostingReader {
   /** The indexed keys that were written since the query started. The query removes those that it has read again. */
@@ -138,8 +214,14 @@ export interface IndexReader extends PostingReader {
   withView<Result>(read: (view: View) => Result): Promise<Result>;
 }
 
+export interface TaskReader extends IndexReader {
+  readonly host: IndexHost;
+  /** The slot time at which the read takes effect. */
+  readonly nowMs: number;
+}
+
 /** A read that takes many steps. It resolves to the reply. */
-export type IndexTask = (reader: IndexReader) => Promise<unknown>;
+export type IndexTask = (reader: TaskReader) => Promise<unknown>;
 
 export class StateReplaced extends Error {
   override readonly name = 'StateReplaced';

@@ -23,7 +23,7 @@ import { argumentCountOf } from '../model/log-entry.js';
 import { type CommandBatch, keysOfBody, type RequestBody } from '../model/request-body.js';
 import type { IndexTask } from '../model/secondary-index.js';
 import { PageFault, type PageNeed, type ReadContext, type ScriptUser, WriteAttempted } from '../model/txn.js';
-import { runIndexTask } from '../state/index/index-reader.js';
+import { runIndexTask } from '../state/index/index-host.js';
 import { EXPECTED_KEYS_MAX } from '../state/pool/expected-reads.js';
 import { ReadOnlyTxn } from '../state/read-only-txn.js';
 import { LoadProgress, type ReadonlyLoadProgress } from '../state/scan/scan-index-loader.js';

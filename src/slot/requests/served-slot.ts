@@ -8,12 +8,14 @@ import type { Env } from '../../runtime/env.js';
 import type { LogPosition } from '../apply/applier.js';
 import type { ReplicaDescriptor } from '../model/replica-descriptor.js';
 import type { RequestBody } from '../model/request-body.js';
+import type { IndexSettings } from '../model/secondary-index.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import type { StateMachine } from '../model/state-machine.js';
 import type { ActiveExpiry } from '../state/expiry/active-expiry.js';
 import type { IndexedSlot } from '../state/index/index-reader.js';
 import type { Loader } from '../state/pool/loader.js';
 import type { PoolStats } from '../state/pool/pool-stats.js';
+import type { SharedPool } from '../state/pool/shared-pool.js';
 import type { SlotState } from '../state/slot-state.js';
 import type { UnreadableData } from './unreadable-data.js';
 
@@ -36,6 +38,7 @@ export interface RequestSettings {
    * reply could not be sent.
    */
   readonly readBytesMax: number;
+  readonly indexes?: IndexSettings;
 }
 
 export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
@@ -46,6 +49,7 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
   readonly shared: {
     readonly slotCount: number;
     readonly stats: PoolStats;
+    readonly pool: SharedPool;
     readonly isActiveExpiryEnabled: boolean;
   };
   readonly peers: { featureLevel(): number };
@@ -65,8 +69,8 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
    * `holdOutOfRangeRequests` returns true if a request for keys outside the slot's range must wait instead of
    * being rejected, because unapplied entries may still change the range.
    */
-  readonly splitMerge: { holdOutOfRangeRequests(): boolean };
-  readonly serving: { readonly activeExpiry: ActiveExpiry };
+  readonly splitMerge: IndexedSlot['splitMerge'] & { holdOutOfRangeRequests(): boolean };
+  readonly serving: IndexedSlot['serving'] & { readonly activeExpiry: ActiveExpiry };
   readonly isLeader: boolean;
   /**
    * True if this replica is the leader and has applied all entries of earlier terms. Only then does it know

@@ -14,6 +14,7 @@ import { readFirstRows } from '../../storage/engine/rows.js';
 import { fromKeyName, parseRecordKey, toKeyName } from '../model/key-encoding.js';
 import { generationOfPageKey, generationRange, PAGE_AREA } from '../model/page-keys.js';
 import { keysOfBody, type RequestBody } from '../model/request-body.js';
+import { isIndexBlock } from '../model/secondary-index.js';
 import type { StateMachine } from '../model/state-machine.js';
 import type { Generation } from '../model/value-body.js';
 import { generationOf } from '../state/pool/cached-record.js';
@@ -92,7 +93,7 @@ export class UnreadableData {
 
   addRow(row: Buffer): void {
     if (row.readUInt16BE(4) < PAGE_AREA) this.names.add(toKeyName(parseRecordKey(row).key));
-    else this.generations.add(generationOfPageKey(row).name);
+    else if (!isIndexBlock(row)) this.generations.add(generationOfPageKey(row).name);
   }
 
   /** A page does not name its key, so that is learned from the requests that fail, while their records are cached. */

@@ -17,14 +17,12 @@
  *   state pointer in the engine, and the old id is garbage collected in the background (see `Checkpointer`).
  */
 
-import type { Engine, ReadOptions } from '../../storage/engine/engine.js';
-import { NOT_READY } from '../../storage/engine/engine.js';
+import { type Engine, NOT_READY, type ReadOptions } from '../../storage/engine/engine.js';
 import { getNow } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { borrowRecordKey, recordKeyOfName, toKeyName } from '../model/key-encoding.js';
-import type { Interval } from '../model/position.js';
-import { isByName, type Position } from '../model/position.js';
+import { type Interval, isByName, type Position } from '../model/position.js';
 import type { KeyRecord } from '../model/txn.js';
 import { BODY_LIMITS, type BodyLimits, lastPageOf } from '../model/value-body.js';
 import { KeyLocks } from '../txn/key-locks.js';
@@ -355,7 +353,7 @@ export class SlotState {
     return true;
   }
 
-  publishInternal(changes: InternalChanges): void {
+  publishInternal(changes: InternalChanges | readonly (readonly [string, Buffer | undefined])[]): void {
     this.internal.apply(changes);
     for (const [name, value] of changes) this.buffer.active.internal.put({ name, value });
   }

@@ -43,7 +43,7 @@ export class Layer {
   readonly records = new Memtable(RECORDS);
   /** False if `records` has no deletions. */
   mayHaveTombstones = false;
-  /** False if all records belong to new keys. */
+  /** False if all records belong to new keys, and no block of an index is deleted. */
   mayReplaceRecords = false;
   /** If a key is in both tables of records, this one has its older version. */
   readonly packed = new PackedRecords();

@@ -1,13 +1,15 @@
 /** Gives queries and background work access to a slot's postings and documents, in time slices. */
 
 import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../../runtime/env.js';
-import { Reservation } from '../../../runtime/memory/account.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
 import { toLatin1 } from '../../../util/bytes.js';
+import type { InternalCommand } from '../../model/internal-commands.js';
+import { fromKeyName } from '../../model/key-encoding.js';
+import type { RequestBody } from '../../model/request-body.js';
 import {
   type DerivedIndex,
-  type IndexReader,
-  type IndexTask,
+  type IndexRecords,
+  type IndexSettings,
   type Posting,
   type PostingBatch,
   type PostingReader,
@@ -19,6 +21,7 @@ import { PageFault, type View } from '../../model/txn.js';
 import { type RowReader, readMerged } from '../buffer/merged-cursor.js';
 import { type NamedRow, POSTINGS } from '../buffer/row-kinds.js';
 import type { Loader } from '../pool/loader.js';
+import type { SharedPool } from '../pool/shared-pool.js';
 import { LoadProgress } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
 import { ReadView } from '../view.js';
@@ -37,6 +40,38 @@ export interface IndexedSlot {
   readonly state: SlotState;
   readonly loader: Loader;
   readonly isClosed: boolean;
+  readonly shared: { readonly pool: SharedPool };
+  readonly isLeaderUpToDate: boolean;
+  readonly raft: { readonly term: number };
+  readonly settings: {
+    readonly indexes?: IndexSettings;
+    readonly entryBytesTarget: number;
+    readonly requestTimeoutMs: number;
+    readonly raft: { readonly proposalBytesMax: number };
+  };
+  readonly peers: { featureLevel(): number };
+  readonly splitMerge: { readonly blocksWrites: boolean };
+  readonly serving: { readonly proposals: { proposeInternal(command: InternalCommand): boolean } };
+  readonly unreadable: { onReadFailed(error: unknown): void };
+  isDiskFullFor(body: RequestBody): boolean;
+  wake(): void;
+}
+
+/** A slot's internal records, outside any transaction. */
+export class StateRecords implements IndexRecords {
+  constructor(protected readonly state: SlotState) {}
+
+  internal(name: string): Buffer | undefined {
+    return this.state.internal.get(name);
+  }
+
+  internalNames(prefix: string): readonly string[] {
+    return [...this.state.internal.namesWithPrefix(prefix)].sort();
+  }
+
+  putInternal(name: string, value: Buffer | undefined): void {
+    this.state.publishInternal([[name, value]]);
+  }
 }
 
 export class SlotPostingReader implements PostingReader {
@@ -88,7 +123,33 @@ export class SlotPostingReader implements PostingReader {
     return isValid() ? stored?.[0] : undefined;
   }
 
-  private findBuffered(name: string): NamedRow<string> | undefined {
+  async withViewAt<Result>(
+    nowMs: number,
+    read: (view: View) => Result,
+    names: readonly string[] = [],
+  ): Promise<Result> {
+    const { state, loader } = this.slot;
+    const progress = new LoadProgress();
+    try {
+      this.checkState();
+      if (!state.isFullyCached) loader.tryLoadAllInline(names.map(fromKeyName));
+      for (; ; this.checkState()) {
+        loader.onAttempt(progress);
+        try {
+          return read(new ReadView(state, nowMs, progress, Number.POSITIVE_INFINITY));
+        } catch (error) {
+          if (!(error instanceof PageFault)) throw error;
+          progress.onFault(error.needs, progress, 0);
+          const corruption = await loader.loadThrottled(error.needs, progress, progress);
+          if (corruption) throw corruption;
+        }
+      }
+    } finally {
+      loader.release(progress);
+    }
+  }
+
+  protected findBuffered(name: string): NamedRow<string> | undefined {
     const probe = { name, value: undefined };
     const [older, newer] = this.slot.state.buffer.layers();
     return newer?.postings.get(probe) ?? older!.postings.get(probe);
@@ -115,64 +176,13 @@ export class SlotPostingReader implements PostingReader {
     return isLoopBudgetSpent(this.slot.env) ? yieldToEventLoop(this.slot.env) : undefined;
   }
 
-  protected checkState(): void {
+  checkState(): void {
     if (this.slot.isClosed || this.slot.state.postings.derived !== this.derived) throw new StateReplaced();
   }
 
   /** A read is repeated if the engine was reopened. It may also fail because the node is shutting down. */
-  private readonly onReadFailed = (error: unknown): undefined => {
+  protected readonly onReadFailed = (error: unknown): undefined => {
     this.checkState();
     if (!(error instanceof EngineReopened)) throw error;
   };
-}
-
-class SlotIndexReader extends SlotPostingReader implements IndexReader {
-  readonly changedKeys = new Set<string>();
-  readonly reservation = new Reservation(this.env.memory.queries);
-  rowPrefix = '';
-
-  constructor(
-    slot: IndexedSlot,
-    private readonly nowMs: number,
-  ) {
-    super(slot);
-  }
-
-  async withView<Result>(read: (view: View) => Result): Promise<Result> {
-    const { state, loader } = this.slot;
-    const progress = new LoadProgress();
-    try {
-      for (;;) {
-        this.checkState();
-        loader.onAttempt(progress);
-        try {
-          // The read that started this task has already waited for the keys that expire by `nowMs`.
-          return read(new ReadView(state, this.nowMs, progress, Number.POSITIVE_INFINITY));
-        } catch (error) {
-          if (!(error instanceof PageFault)) throw error;
-          progress.onFault(error.needs, progress, 0);
-          const corruption = await loader.loadThrottled(error.needs, progress, progress);
-          if (corruption) throw corruption;
-        }
-      }
-    } finally {
-      loader.release(progress);
-    }
-  }
-}
-
-/** Runs a task, and resolves to its result, or to undefined if the slot's state was replaced in the meantime. */
-export async function runIndexTask(slot: IndexedSlot, task: IndexTask, nowMs: number): Promise<unknown> {
-  const { queries } = slot.state.postings;
-  const reader = new SlotIndexReader(slot, nowMs);
-  queries.add(reader);
-  try {
-    return await task(reader);
-  } catch (error) {
-    if (error instanceof StateReplaced) return undefined;
-    throw error;
-  } finally {
-    queries.delete(reader);
-    reader.reservation.release();
-  }
 }

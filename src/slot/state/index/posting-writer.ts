@@ -14,7 +14,7 @@ export class PostingWriter {
 
   apply({ name, changes }: KeyUpdate, isBackground = false): void {
     for (const change of changes) {
-      if (this.derived.size > 0) for (const index of this.derived.values()) index.onChange(change);
+      if (this.derived.size > 0) for (const index of this.derived.values()) index.onChange?.(change);
       this.buffer.active.postings.put({ name: change.row, value: change.after });
     }
     if (this.queries.size === 0) return;
@@ -28,6 +28,8 @@ export class PostingWriter {
   }
 
   clear(): void {
+    const { derived } = this;
     this.derived = new Map();
+    for (const structure of derived.values()) structure.close?.();
   }
 }

@@ -136,6 +136,7 @@ export class Loader implements InlinePageLoader {
   close(): void {
     for (const [owner] of [...this.commands]) this.unpinPages(owner);
     this.filterBuilder.close();
+    this.state.postings.clear();
     this.state.cachedRecords.setFilter(undefined);
     this.member.leave();
   }

@@ -62,7 +62,9 @@ export class SharedPool implements Cache {
     const { poolBytes } = this.settings;
     const { limitBytes, usedBytes } = this.memory.root;
     const ownBytes =
-      poolBytes - Math.min(this.memory.tableIndexes.usedBytes, TABLE_INDEXES_RATIO * poolBytes);
+      poolBytes -
+      this.memory.searchCache.usedBytes -
+      Math.min(this.memory.tableIndexes.usedBytes, TABLE_INDEXES_RATIO * poolBytes);
     return Math.max(FLOOR_RATIO * poolBytes, Math.min(ownBytes, limitBytes - usedBytes + this.heldBytes));
   }
 

@@ -1,0 +1,78 @@
+/** Converts the values of fields to the terms under which they are indexed. */
+
+import { decodeSortableScore, encodeSortableScore } from '../../slot/model/key-encoding.js';
+import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import { parseNumber } from '../arguments.js';
+import type { Field, IndexDefinition, TagField } from './definition.js';
+import { foldCase } from './tokenizer.js';
+
+/** Precedes the stem of a word that differs from its stem. */
+export const STEM_MARK = '+';
+/** Sorts after every character of a term. */
+export const AFTER_ALL = '\u0100';
+/** Longer tags, words and sort values are truncated, both in documents and in queries. */
+export const TERM_BYTES_MAX = 4096;
+/** The distance between the words of two values of a JSON array, which keeps phrases from spanning them. */
+export const VALUE_GAP = 100;
+
+export function truncateTerm(term: string): string {
+  return term.slice(0, TERM_BYTES_MAX);
+}
+
+export function encodeNumber(value: number): string {
+  return toLatin1(encodeSortableScore(value));
+}
+
+export function decodeNumber(term: string): number {
+  return decodeSortableScore(fromLatin1(term));
+}
+
+/** Returns true if the index stores the field's value for each document, for sorting and aggregation. */
+export function hasColumn({ type, flags }: Field): boolean {
+  return type === 'NUMERIC' || type === 'TAG' || (type !== 'VECTOR' && flags.includes('SORTABLE'));
+}
+
+/** Returns the value by which a document is sorted. A number is in the form that `Number` parses. */
+export function sortValueOf(field: Field, shown: string | undefined): string | undefined {
+  if (field.type !== 'NUMERIC' || shown === undefined) return shown;
+  // A JSON array is sorted by its first number.
+  return parseNumber(/^\[(?:null,)*([^,\]]*)/.exec(shown)?.[1] ?? shown)?.toString();
+}
+
+/** Converts the sort value of a field other than a number to the form in which it is compared. */
+export function sortTermOf({ keyType }: IndexDefinition, { flags }: Field, value: string): string {
+  const isFolded =
+    keyType === 'HASH' &&
+    flags.includes('SORTABLE') &&
+    !flags.includes('UNF') &&
+    !flags.includes('CASESENSITIVE');
+  return isFolded ? foldCase(truncateTerm(value)) : truncateTerm(value);
+}
+
+export function normalizeTag({ flags }: TagField, tag: string): string {
+  return flags.includes('CASESENSITIVE') ? tag : foldCase(tag);
+}
+
+export function tagsOf(field: TagField, value: string): readonly string[] {
+  const tags: string[] = [];
+  for (const part of field.separator === '' ? [value] : value.split(field.separator)) {
+    const tag = trimSpaces(part);
+    if (tag !== '' || field.flags.includes('INDEXEMPTY')) tags.push(normalizeTag(field, tag));
+  }
+  return tags;
+}
+
+export function parsePoint(text: string): readonly [longitude: number, latitude: number] | undefined {
+  const [longitude, latitude, extra] = text.trim().split(/[ ,]+/, 3).map(parseNumber);
+  if (longitude === undefined || latitude === undefined || extra !== undefined) return undefined;
+  return Math.abs(longitude) <= 180 && Math.abs(latitude) <= 90 ? [longitude, latitude] : undefined;
+}
+
+/** Unlike `trim`, it keeps the byte 0xa0, which can be part of a UTF-8 character. */
+export function trimSpaces(text: string): string {
+  const isSpace = (at: number): boolean => ' \t\n\v\f\r'.includes(text[at]!);
+  let [from, to] = [0, text.length];
+  while (from < to && isSpace(from)) from++;
+  while (to > from && isSpace(to - 1)) to--;
+  return text.slice(from, to);
+}

@@ -1,0 +1,82 @@
+/** The internal records that describe a slot's segments. They are JSON, so their property names are part of the format. */
+
+import { isBefore, type Position } from '../../slot/model/position.js';
+import { INDEX_RECORD, type IndexRecords } from '../../slot/model/secondary-index.js';
+import type { ScanPosition } from '../../slot/model/txn.js';
+import { fromLatin1 } from '../../util/bytes.js';
+import { decodeIndexRecord, decodeJsonRecord, type IndexRecord } from '../index/catalog.js';
+import type { Extent } from '../storage/segment.js';
+
+export const RUNS_RECORD = `${INDEX_RECORD}/runs`;
+const MANIFEST_PREFIX = `${INDEX_RECORD}/index/`;
+
+export interface SegmentEntry extends Extent {
+  readonly runs: readonly string[];
+}
+
+/** The progress of a backfill. The keys at or after `from` may be missing, and an absent `from` is the first key. */
+export interface ScanProgress {
+  readonly from?: ScanPosition;
+  readonly done: number;
+}
+
+/** The state of one index. Its segments are right about every key that is neither in the journal nor ahead of the scan. */
+export interface Manifest {
+  /** Changes whenever something other than the leader's writer changes the manifest, which invalidates that writer's steps. */
+  readonly epoch: number;
+  readonly segments: readonly SegmentEntry[];
+  /** The position in the journal up to which the segments are current. */
+  readonly journalFrom: number;
+  readonly scan?: ScanProgress | undefined;
+  /** Set while the index has postings of feature level 7. They answer queries until the scan ends, and are then deleted. */
+  readonly legacy?: 'serving' | 'garbage' | undefined;
+}
+
+/** Lists every run that has rows, including those that are incomplete or no longer used. */
+export interface RunRegistry {
+  readonly nextId: number;
+  /** The number of blocks, by the run's name. */
+  readonly runs: Readonly<Record<string, number>>;
+}
+
+export type RecordReader = Pick<IndexRecords, 'internal' | 'internalNames'>;
+
+export const NEW_SCAN: ScanProgress = { done: 0 };
+const NO_RUNS: RunRegistry = { nextId: 1, runs: {} };
+
+export function readIndexRecord(records: RecordReader): IndexRecord {
+  return decodeIndexRecord(records.internal(INDEX_RECORD));
+}
+
+/** An index without a manifest has only the postings of feature level 7. */
+export function readManifest(records: RecordReader, indexId: number): Manifest | undefined {
+  return decodeJsonRecord(records.internal(MANIFEST_PREFIX + indexId));
+}
+
+export function writeManifest(records: IndexRecords, indexId: number, manifest: Manifest | undefined): void {
+  records.putInternal(MANIFEST_PREFIX + indexId, manifest && fromLatin1(JSON.stringify(manifest)));
+}
+
+export function usesPostings(manifest: Manifest | undefined): boolean {
+  return manifest === undefined || manifest.legacy === 'serving';
+}
+
+export function readRegistry(records: RecordReader): RunRegistry {
+  return decodeJsonRecord(records.internal(RUNS_RECORD)) ?? NO_RUNS;
+}
+
+export function writeRegistry(records: IndexRecords, registry: RunRegistry): void {
+  if (registry.nextId > NO_RUNS.nextId)
+    records.putInternal(RUNS_RECORD, fromLatin1(JSON.stringify(registry)));
+}
+
+export function committedSegments(records: RecordReader): readonly SegmentEntry[] {
+  return readIndexRecord(records).catalog.indexes.flatMap(
+    ({ id }) => readManifest(records, id)?.segments ?? [],
+  );
+}
+
+/** Returns true if the segment has keys on both sides of a split key. */
+export function straddles({ first, last }: Extent, boundary: Position | undefined): boolean {
+  return boundary !== undefined && isBefore(first, boundary) && !isBefore(last, boundary);
+}
