@@ -6,8 +6,10 @@ import type { StateMachine } from '../slot/model/state-machine.js';
 import { PageFault, type View } from '../slot/model/txn.js';
 import { decodeIndexRecord } from './index/catalog.js';
 import { indexer } from './indexer.js';
-import { decodeMessage, type IndexRead, toReply } from './messages.js';
+import { decodeMessage, encodeMessage, toReply } from './messages.js';
 import { answerRead } from './slot-reads.js';
+
+const CATALOG_READ = encodeMessage({ kind: 'catalog' });
 
 export function withSearch<Machine extends StateMachine<Reply>>(
   machine: Machine,
@@ -19,8 +21,7 @@ export function withSearch<Machine extends StateMachine<Reply>>(
 
 function read(view: View, bytes: Buffer): Reply {
   if (view.taskResult !== undefined) return view.taskResult as Reply;
-  const message = decodeMessage<IndexRead>(bytes);
-  if (message.kind === 'catalog') return toReply(decodeIndexRecord(view.internal(INDEX_RECORD)).catalog);
-  const task: IndexTask = (reader) => answerRead(reader, message);
+  if (bytes.equals(CATALOG_READ)) return toReply(decodeIndexRecord(view.internal(INDEX_RECORD)).catalog);
+  const task: IndexTask = (reader) => answerRead(reader, decodeMessage(bytes));
   throw new PageFault([{ kind: 'task', task }]);
 }

@@ -130,6 +130,13 @@ export class ByteWriter {
     return this;
   }
 
+  /** Like `varint`, for a value that is known to be an unsigned 32-bit integer. */
+  varint32(value: number): this {
+    if (this.used + 5 > this.buffer.length) this.reserve(5);
+    this.used = writeVarint32(value, this.buffer, this.used);
+    return this;
+  }
+
   /** Writes the length as a varint, followed by the bytes. */
   bytes(value: Uint8Array): this {
     this.reserve(Math.ceil((32 - Math.clz32(value.length | 1)) / 7) + value.length);
@@ -351,6 +358,22 @@ export function toLatin1(bytes: Buffer): string {
 
 export function toLatin1From(bytes: Buffer, start: number): string {
   return bytes.length === start ? '' : (bytes as Latin1Buffer).latin1Slice(start, bytes.length);
+}
+
+/** Like `Buffer.compare` on parts of two buffers, and faster if they are short. */
+export function compareRanges(
+  a: Buffer,
+  aFrom: number,
+  aTo: number,
+  b: Buffer,
+  bFrom: number,
+  bTo: number,
+): number {
+  for (let n = 0, length = Math.min(aTo - aFrom, bTo - bFrom); n < length; n++) {
+    const difference = a[aFrom + n]! - b[bFrom + n]!;
+    if (difference !== 0) return difference;
+  }
+  return aTo - aFrom - (bTo - bFrom);
 }
 
 export function latin1Between(bytes: Buffer, start: number, end: number): string {

@@ -28,6 +28,7 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
   memory.writeBuffer.limitBytes = dirtyBytesLimit(config);
   memory.searchCache.limitBytes = poolBytes / 2;
   memory.searchBuffer.limitBytes = heapBytes / 16;
+  memory.searchMerges.limitBytes = totalBytes / 16;
   memory.vectorIndexes.limitBytes = totalBytes / 2;
   memory.accessHistory.limitBytes = totalBytes / 8;
   memory.replies.limitBytes = heapBytes / 4;

@@ -8,6 +8,7 @@ import { jsonText } from '../../commands/json/stringify.js';
 import { childrenOf, isArray, isNumeric, type Json } from '../../commands/json/values.js';
 import { fromKeyName } from '../../slot/model/key-encoding.js';
 import { PageFault, type PageNeed, type View } from '../../slot/model/txn.js';
+import type { Fields } from '../../slot/model/value-handles.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import { pushAll } from '../../util/lists.js';
 import { fromUtf8, toUtf8 } from '../arguments.js';
@@ -33,37 +34,52 @@ export function openIndexedDocument(index: IndexDefinition, view: View, name: st
   if (!coversKey(index, name)) return undefined;
   const key = fromKeyName(name);
   const kind = view.get(key)?.kind;
-  if (index.keyType === 'HASH') return kind === 'hash' ? hashDocument(index, view, key) : undefined;
+  if (index.keyType === 'HASH')
+    return kind === 'hash' ? new HashDocument(index, view.fields(key)) : undefined;
   return kind === 'ReJSON-RL' ? jsonDocument(index, openDocument(view, key)) : undefined;
 }
 
-const hashFieldNames = new WeakMap<IndexDefinition, readonly Buffer[]>();
+class HashDocument implements Document {
+  constructor(
+    private readonly index: IndexDefinition,
+    private readonly hash: Fields,
+  ) {}
 
-function hashDocument(index: IndexDefinition, view: View, key: Buffer): Document {
-  const hash = view.fields(key);
-  return {
-    values: () => {
-      if (!hashFieldNames.has(index))
-        hashFieldNames.set(
-          index,
-          index.fields.map(({ identifier }) => fromLatin1(identifier)),
-        );
-      return hash
-        .getAll(hashFieldNames.get(index)!)
-        .map((value, at) => hashFieldValues(index.fields[at]!, value));
-    },
-    valuesOf: (at) => hashFieldValues(index.fields[at]!, hash.get(fromLatin1(index.fields[at]!.identifier))),
-    get: (identifier) => {
-      const value = hash.get(fromLatin1(identifier));
-      return value && toLatin1(value);
-    },
-    content: () => Array.from(hash.all(), (pair) => [toLatin1(pair.key), toLatin1(pair.value)]),
-  };
+  values(): readonly FieldValues[] {
+    const {
+      index: { fields },
+      hash,
+    } = this;
+    if (hash.getText !== undefined) return fields.map((_, at) => this.valuesOf(at));
+    // One call loads the pages of all fields together.
+    return hash
+      .getAll(fields.map(({ identifier }) => fromLatin1(identifier)))
+      .map((value, at) => hashFieldValues(fields[at]!, value && toLatin1(value)));
+  }
+
+  valuesOf(at: number): FieldValues {
+    const field = this.index.fields[at]!;
+    return hashFieldValues(field, this.get(field.identifier));
+  }
+
+  get(identifier: string): string | undefined {
+    if (this.hash.getText !== undefined) return this.hash.getText(identifier);
+    const value = this.hash.get(fromLatin1(identifier));
+    return value && toLatin1(value);
+  }
+
+  content(): (readonly [string, string])[] {
+    const { hash } = this;
+    return (
+      hash.mapTexts?.((name, value) => [name, value] as const) ??
+      Array.from(hash.all(), ({ key, value }) => [toLatin1(key), toLatin1(value)])
+    );
+  }
 }
 
-function hashFieldValues(field: Field, value: Buffer | undefined): FieldValues {
+function hashFieldValues(field: Field, value: string | undefined): FieldValues {
   if (value === undefined) return [];
-  return field.type === 'VECTOR' && value.length !== vectorBytes(field) ? 'invalid' : [toLatin1(value)];
+  return field.type === 'VECTOR' && value.length !== vectorBytes(field) ? 'invalid' : [value];
 }
 
 const PARSED_PATHS_MAX = 10_000;

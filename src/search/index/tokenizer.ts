@@ -42,7 +42,9 @@ export class WordScanner {
   start = 0;
   end = 0;
   readonly isAscii: boolean;
-  private readonly text: string;
+  /** The text, in lower case if it is ASCII. */
+  readonly text: string;
+  hasEscapes = false;
 
   constructor(text: string) {
     this.isAscii = isAscii(text);
@@ -51,6 +53,11 @@ export class WordScanner {
 
   /** Returns the next word in lower case, even if it is a stop word. */
   next(): string | undefined {
+    return this.advance() ? this.word() : undefined;
+  }
+
+  /** Like `next`, without creating a string. */
+  advance(): boolean {
     const { text } = this;
     let start = this.end;
     let at = start;
@@ -66,8 +73,13 @@ export class WordScanner {
     }
     this.start = start;
     this.end = at;
-    if (at === start) return undefined;
-    const word = hasEscapes ? text.slice(start, at).replace(/\\(.)/gs, '$1') : text.slice(start, at);
+    this.hasEscapes = hasEscapes;
+    return at > start;
+  }
+
+  word(): string {
+    const { text, start, end, hasEscapes } = this;
+    const word = hasEscapes ? text.slice(start, end).replace(/\\(.)/gs, '$1') : text.slice(start, end);
     return this.isAscii ? word : foldCase(word);
   }
 }
@@ -103,4 +115,8 @@ export function* piecesOf(word: string): Generator<Piece, undefined> {
 
 export function isStopWord({ stopWords }: IndexDefinition, word: string): boolean {
   return stopWords === undefined ? DEFAULT_STOP_WORDS.has(word) : stopWords.includes(word);
+}
+
+export function stopWordsOf({ stopWords }: IndexDefinition): Iterable<string> {
+  return stopWords ?? DEFAULT_STOP_WORDS;
 }

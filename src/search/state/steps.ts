@@ -5,7 +5,7 @@
 
 import type { IndexedState } from '../../slot/model/secondary-index.js';
 import { invariant } from '../../util/assert.js';
-import { ByteReader, toLatin1 } from '../../util/bytes.js';
+import { ByteReader } from '../../util/bytes.js';
 import { maxOf } from '../../util/lists.js';
 import { anchorOf, blockRow } from '../storage/run.js';
 import { Journal } from './journal.js';
@@ -58,7 +58,7 @@ function putBlocks(
 ): void {
   invariant(slot.ownsKey(anchorOf(run)), 'an index run belongs to another slot');
   const { nextId, runs } = readRegistry(slot);
-  for (const [number, length] of blocks) slot.putRow(blockRow(run, number), toLatin1(data.raw(length)));
+  for (const [number, length] of blocks) slot.putRow(blockRow(run, number), data.raw(length));
   const count = maxOf(
     blocks.map(([number]) => number + 1),
     runs[run] ?? 0,

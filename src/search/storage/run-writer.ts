@@ -4,6 +4,7 @@ import { invariant } from '../../util/assert.js';
 import { ByteWriter, fromLatin1, toLatin1 } from '../../util/bytes.js';
 import { Run, type RunHeader, type SectionName } from './run.js';
 
+const EMPTY_TERM = Buffer.alloc(0);
 const CHUNK_ENTRIES_MAX = 128;
 /** A shorter list is stored in its descriptor. */
 const INLINE_BYTES_MAX = 16;
@@ -50,18 +51,18 @@ class ListWriter {
     const previous = this.chunkEntries++ === 0 ? -1 : this.last;
     this.last = number;
     this.count++;
-    return this.chunk.varint(number - previous).varint(payloadBytes);
+    return this.chunk.varint32(number - previous).varint32(payloadBytes);
   }
 
   /** Writes the descriptor, and starts the next list. */
   finish(out: ByteWriter): ByteWriter {
     const { chunk, stream } = this;
     if (this.chunkCount > 0) this.closeChunk();
-    out.varint(this.count).varint(this.last);
+    out.varint32(this.count).varint32(this.last);
     if (this.chunkCount === 0 && chunk.length <= INLINE_BYTES_MAX) chunk.moveTo(out.u8(0));
     else {
       const offset = stream.append((this.chunkCount > 0 ? this.skips : chunk).take());
-      out.varint(Math.max(1, this.chunkCount)).varint(stream.number).varint(offset);
+      out.varint32(Math.max(1, this.chunkCount)).varint32(stream.number).varint32(offset);
     }
     this.count = 0;
     this.last = -1;
@@ -121,17 +122,17 @@ export class RunWriter {
   }
 
   /** Assigns the entries since the previous call to a term, unless there are none. Terms must ascend. */
-  endTerm(term: string): void {
+  endTerm(bytes: Buffer, from: number, to: number): void {
     const { list, dictionary, scratch } = this;
     if (list.count === 0) return;
     const rank = dictionary.last + list.count;
-    list.finish(scratch.latin1(term));
+    list.finish(scratch.varint32(to - from).range(bytes, from, to));
     scratch.moveTo(dictionary.add(rank, scratch.length));
   }
 
   /** Any remaining entries belong to the empty term. */
   endSection(name: SectionName): void {
-    this.endTerm('');
+    this.endTerm(EMPTY_TERM, 0, 0);
     if (this.dictionary.count > 0)
       this.header.sections[name] = toLatin1(this.dictionary.finish(this.scratch).take());
   }

@@ -38,6 +38,8 @@ export interface VectorSummary {
   readonly cells: number;
   /** The share of the cells that held nearly all neighbors of some sample vectors. */
   readonly probedShare: number;
+  /** The number of vectors that have joined the cells since their centroids were trained. */
+  readonly added: number;
 }
 
 export interface RunHeader {

@@ -84,7 +84,8 @@ export class Centroids {
     }
   }
 
-  private set(cell: number, vector: Float32Array): void {
+  /** It keeps the array. */
+  set(cell: number, vector: Float32Array): void {
     this.rows.write(cell, vector);
     this.vectors[cell] = vector;
     this.squaredNorms[cell] = squaredNorm(vector);

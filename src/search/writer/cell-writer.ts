@@ -3,7 +3,7 @@
  * and a query scans those whose centroids are nearest. Any other run has a single cell.
  */
 
-import { seededRandom } from '../../runtime/random.js';
+import { type Random, seededRandom } from '../../runtime/random.js';
 import { sliceOf } from '../../util/bytes.js';
 import { sumOf } from '../../util/lists.js';
 import type { VectorField } from '../index/definition.js';
@@ -22,7 +22,9 @@ import type { WriteContext } from './settings.js';
 const ORIGIN_SAMPLE = { min: 32, max: 128 };
 const SAMPLES_PER_CELL = 16;
 /** The most that a merge holds in order to train the centroids, and then to group the vectors by cell. */
-const BUFFER_BYTES_MAX = 48 * 1024 * 1024;
+export const MERGE_BUFFER_BYTES = 32 * 1024 * 1024;
+/** A merge keeps the cells of its largest input until this share of the vectors is newer than they are. */
+const ADDED_SHARE_MAX = 1 / 3;
 const DOC_BYTES = 4;
 
 export interface MergedLayer extends Layer {
@@ -98,7 +100,7 @@ export async function buildCells(
     task.spend(field.dimensions >> 3);
   });
   packer.end(`${number}/cells`);
-  finishField(out, number, origin, { count: packer.count, cells: 1, probedShare: 1 });
+  finishField(out, number, origin, { count: packer.count, cells: 1, probedShare: 1, added: 0 });
 }
 
 /**
@@ -129,8 +131,12 @@ export async function mergeCells(
     out,
     number,
     origin,
-    await new CellMerger(context, number, layers, origin).write(sumOf(layers, countOf)),
+    await new CellMerger(context, number, layers, largest, origin).write(sumOf(layers, countOf)),
   );
+}
+
+function cellsFor(vectors: number): number {
+  return Math.min(SCORED_ROWS_MAX, Math.ceil(2 * Math.sqrt(vectors)));
 }
 
 class CellMerger {
@@ -141,6 +147,7 @@ class CellMerger {
     private readonly context: WriteContext,
     private readonly number: number,
     private readonly layers: readonly MergedLayer[],
+    private readonly largest: Layer,
     private readonly origin: Float64Array | undefined,
   ) {
     this.field = context.index.fields[number] as VectorField;
@@ -149,72 +156,113 @@ class CellMerger {
 
   /** `countMax` includes the vectors that are dropped. */
   async write(countMax: number): Promise<VectorSummary> {
-    const { out, settings, memory } = this.context;
+    const { out, settings } = this.context;
     // Queries wait for the merges in memory, so those do not train.
     if (this.field.algorithm === 'HNSW' && out.isStored && countMax >= settings.clusteredVectorsMin) {
-      const { bytes } = memory;
-      memory.resize(bytes + Math.min(BUFFER_BYTES_MAX, 4 * countMax * this.point.rowBytes));
       const summary = await this.writeClusters(countMax);
-      memory.resize(bytes);
       if (summary !== undefined) return summary;
     }
     const packer = new RowPacker(out);
     await this.scan((row) => packer.add(row));
     packer.end(`${this.number}/cells`);
-    return { count: packer.count, cells: 1, probedShare: 1 };
+    return { count: packer.count, cells: 1, probedShare: 1, added: 0 };
   }
 
   /** Returns undefined if too few vectors are left. */
   private async writeClusters(countMax: number): Promise<VectorSummary | undefined> {
-    const { task, out, memory, settings } = this.context;
-    const { field, point } = this;
+    const { task, memory, settings } = this.context;
+    const { field } = this;
     const random = seededRandom(countMax);
-    const cellsFor = (vectors: number): number =>
-      Math.min(SCORED_ROWS_MAX, Math.ceil(2 * Math.sqrt(vectors)));
-    const capacity = Math.min(
-      SAMPLES_PER_CELL * cellsFor(countMax),
-      Math.floor(BUFFER_BYTES_MAX / 4 / field.dimensions),
-    );
-    const sample: Float32Array[] = [];
-    // Reservoir sampling, which also shuffles the sample.
-    const count = await this.scan((row, seen) => {
-      const at = random.below(seen + 1);
-      if (at >= capacity) return;
-      const replaced = sample[at];
-      if (seen < capacity && replaced !== undefined) sample.push(replaced);
-      sample[at] = seen < capacity ? new Float32Array(field.dimensions) : replaced!;
-      sample[at].set(point.unpack(row).elements);
-    });
+    const { sample, count, unassigned } = await this.sample(countMax, random);
     if (count < settings.clusteredVectorsMin) return undefined;
     const allocator = { grow: (bytes: number): void => memory.resize(memory.bytes + bytes) };
     const calibration = new Calibration(field, this.origin, sample, allocator);
+    const previous = this.largest.run.header.vectors[this.number]!;
+    const added = previous.added + unassigned;
+    const keepsCells =
+      previous.cells > 1 && previous.cells <= 2 * cellsFor(count) && added <= ADDED_SHARE_MAX * count;
     const centroids = new Centroids(
-      Math.min(cellsFor(count), sample.length >> 2),
+      keepsCells ? previous.cells : Math.min(cellsFor(count), sample.length >> 2),
       field.dimensions,
       allocator,
     );
-    await centroids.train(sample.splice(0), random, task.pause);
+    await (keepsCells ? this.readCentroids(centroids) : centroids.train(sample, random, task.pause));
+    sample.length = 0;
     const [cellOf, sizes, elements] = [
       new Uint16Array(count),
       new Int32Array(centroids.count),
       new Int16Array(field.dimensions),
     ];
-    await this.scan((row, at) => {
+    await this.scan((row, at, oldCell) => {
       const query = rowAsQuery(row, elements);
-      cellOf[at] = centroids.nearestTo(query);
-      sizes[cellOf[at]!]!++;
-      calibration.observe(query, cellOf[at]!);
+      const cell = keepsCells && oldCell !== undefined ? oldCell : centroids.nearestTo(query);
+      cellOf[at] = cell;
+      sizes[cell]!++;
+      calibration.observe(query, cell);
       task.spend((centroids.count * field.dimensions) >> 9);
     });
-    const [packer, row] = [new RowPacker(out), Buffer.alloc(point.rowBytes)];
-    await task.forEach(centroids.vectors, (vector, cell) => {
-      const centroid = new Point(field);
-      centroid.elements.set(vector);
-      packer.add(centroid.pack(cell, row));
+    await this.writeCentroids(centroids);
+    await this.writeByCell(cellOf, sizes);
+    return {
+      count,
+      cells: centroids.count,
+      probedShare: calibration.probedShare(centroids),
+      added: keepsCells ? added : 0,
+    };
+  }
+
+  /** Reservoir sampling, which also shuffles the sample. `unassigned` counts the vectors outside the largest input. */
+  private async sample(
+    countMax: number,
+    random: Random,
+  ): Promise<{ readonly sample: Float32Array[]; readonly count: number; readonly unassigned: number }> {
+    const { dimensions } = this.field;
+    const capacity = Math.min(
+      SAMPLES_PER_CELL * cellsFor(countMax),
+      Math.floor(MERGE_BUFFER_BYTES / 4 / dimensions),
+    );
+    const sample: Float32Array[] = [];
+    let unassigned = 0;
+    const count = await this.scan((row, seen, oldCell) => {
+      const at = random.below(seen + 1);
+      if (oldCell === undefined) unassigned++;
+      if (at >= capacity) return;
+      const replaced = sample[at];
+      if (seen < capacity && replaced !== undefined) sample.push(replaced);
+      sample[at] = seen < capacity ? new Float32Array(dimensions) : replaced!;
+      sample[at].set(this.point.unpack(row).elements);
+    });
+    return { sample, count, unassigned };
+  }
+
+  private readCentroids(centroids: Centroids): Promise<void> {
+    const { point } = this;
+    return forEachInList(
+      this.context.task,
+      this.largest.run,
+      `${this.number}/centroids`,
+      ({ bytes, at, end }) => {
+        for (let from = at; from < end; from += point.rowBytes)
+          centroids.set(
+            centroids.vectors.length,
+            new Float32Array(point.unpack(sliceOf(bytes, from, point.rowBytes)).elements),
+          );
+      },
+    );
+  }
+
+  private async writeCentroids({ vectors }: Centroids): Promise<void> {
+    const { task, out } = this.context;
+    const [packer, point, row] = [
+      new RowPacker(out),
+      new Point(this.field),
+      Buffer.alloc(this.point.rowBytes),
+    ];
+    await task.forEach(vectors, (vector, cell) => {
+      point.elements.set(vector);
+      packer.add(point.pack(cell, row));
     });
     packer.end(`${this.number}/centroids`);
-    await this.writeByCell(cellOf, sizes);
-    return { count, cells: centroids.count, probedShare: calibration.probedShare(centroids) };
   }
 
   /** A counting sort, which scans the input once for each buffer of output. */
@@ -223,7 +271,7 @@ class CellMerger {
     const { rowBytes } = this.point;
     const starts = new Int32Array(sizes.length + 1);
     for (const [cell, size] of sizes.entries()) starts[cell + 1] = starts[cell]! + size;
-    const capacity = Math.min(cellOf.length, Math.floor(BUFFER_BYTES_MAX / rowBytes));
+    const capacity = Math.min(cellOf.length, Math.floor(MERGE_BUFFER_BYTES / rowBytes));
     const buffer = Buffer.allocUnsafeSlow(capacity * rowBytes);
     const packer = new RowPacker(out);
     for (let [written, cell] = [0, 0]; written < cellOf.length; ) {
@@ -243,7 +291,9 @@ class CellMerger {
   }
 
   /** Visits the remaining rows, converted to the new run's numbers and origin, and returns their count. */
-  private async scan(visit: (row: Buffer, at: number) => void): Promise<number> {
+  private async scan(
+    visit: (row: Buffer, at: number, cellInLargest: number | undefined) => void,
+  ): Promise<number> {
     const { task } = this.context;
     const { point, number } = this;
     const row = Buffer.alloc(point.rowBytes);
@@ -251,7 +301,8 @@ class CellMerger {
     for (const layer of this.layers) {
       const origin = await task.attempt(() => originOf(task, layer.run, number));
       const isMoved = !isSameOrigin(origin, this.origin);
-      await forEachInList(task, layer.run, `${number}/cells`, ({ bytes, at, end }) => {
+      await forEachInList(task, layer.run, `${number}/cells`, ({ bytes, at, end, number: entry }) => {
+        const cell = layer === this.largest ? Math.floor(entry / ENTRIES_PER_CELL) : undefined;
         for (let from = at; from < end; from += row.length) {
           const doc = renumber(layer, bytes.readInt32LE(from + row.length - DOC_BYTES));
           if (doc < 0) continue;
@@ -260,6 +311,7 @@ class CellMerger {
           visit(
             isMoved ? point.unpack(row).shift(origin, 1).shift(this.origin, -1).pack(doc, row) : row,
             count++,
+            cell,
           );
         }
         task.spend((end - at) >> 5);

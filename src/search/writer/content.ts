@@ -1,20 +1,27 @@
-/** The part of a document that an index uses. */
+/**
+ * The part of a document that an index uses, while it waits to be indexed. It waits long enough to reach V8's old
+ * generation, so it is packed into one string, in which a number takes four characters:
+ *
+ *   content = number of fields | end of each field | fields
+ *   field   = for JSON, the value that replies show | values; each is its length plus one and its text, or 0
+ */
 
+import { ByteWriter, toLatin1 } from '../../util/bytes.js';
 import { parseNumber } from '../arguments.js';
-import type { IndexDefinition } from '../index/definition.js';
-import type { Document, FieldValues } from '../index/document.js';
+import type { Field, IndexDefinition } from '../index/definition.js';
+import type { Document } from '../index/document.js';
 import { hasColumn, parsePoint } from '../index/field-values.js';
 
-/** The approximate memory of a document and of a value that wait to be indexed, without their text. */
-const DOCUMENT_BYTES = 128;
-const VALUE_BYTES = 32;
+/** The approximate cost of a change in addition to its text. */
+const CHANGE_BYTES = 160;
+const NUMBER_BYTES = 4;
+const REUSED_BYTES_MAX = 64 * 1024;
+const scratch = new ByteWriter();
 
-export interface Content {
-  /** The values of each field. The list is shorter than the schema if the later fields are to be skipped. */
-  readonly values: readonly FieldValues[];
-  /** For JSON: the value of each field with a column, as replies show it. */
-  readonly shown?: readonly (string | undefined)[];
-}
+export type Content = string;
+
+/** As in Redis, a document with an invalid field is not indexed at all. It only counts as a failure. */
+export const INVALID: Content = 'invalid';
 
 /** A write that the segments do not reflect yet. */
 export interface Change {
@@ -24,45 +31,99 @@ export interface Change {
   readonly fields: readonly number[] | 'all' | 'new';
 }
 
-export function contentOf({ keyType, fields }: IndexDefinition, document: Document): Content {
+/** The fields after the first `fieldCount` are left out of the index. */
+export function contentOf(
+  { keyType, fields }: IndexDefinition,
+  document: Document,
+  fieldCount = fields.length,
+): Content {
+  const all: (readonly (string | undefined)[])[] = [];
   const values = document.values();
-  if (keyType === 'HASH') return { values };
-  return {
-    values,
-    shown: fields.map((field) => (hasColumn(field) ? document.get(field.identifier) : undefined)),
-  };
+  let bytes = 0;
+  for (let at = 0; at < fieldCount; at++) {
+    const field = fields[at]!;
+    const texts = values[at]!;
+    if (texts === 'invalid' || !areValid(field, texts)) return INVALID;
+    all.push(
+      keyType === 'HASH' ? texts : [hasColumn(field) ? document.get(field.identifier) : undefined, ...texts],
+    );
+    bytes += packedBytes(all[at]!);
+  }
+  let end = NUMBER_BYTES * (1 + fieldCount);
+  const out = (bytes > REUSED_BYTES_MAX ? new ByteWriter(end + bytes) : scratch).u32(fieldCount);
+  for (const texts of all) {
+    end += packedBytes(texts);
+    out.u32(end);
+  }
+  for (const texts of all)
+    for (const text of texts) out.u32(text === undefined ? 0 : text.length + 1).rawLatin1(text ?? '');
+  return toLatin1(out.take());
 }
 
-export function shownValue({ values, shown }: Content, field: number): string | undefined {
-  return shown === undefined ? values[field]?.[0] : shown[field];
+function packedBytes(texts: readonly (string | undefined)[]): number {
+  let bytes = NUMBER_BYTES * texts.length;
+  for (const text of texts) bytes += text?.length ?? 0;
+  return bytes;
 }
 
-/** As in Redis, a document with an invalid field is not indexed at all. It only counts as a failure. */
-export function isIndexable({ fields }: IndexDefinition, { values }: Content): boolean {
-  return values.every((texts, at) => {
-    const { type, flags } = fields[at]!;
-    if (texts === 'invalid') return false;
-    if ((type !== 'NUMERIC' && type !== 'GEO') || flags.includes('NOINDEX')) return true;
-    return texts.every((text) => (type === 'GEO' ? parsePoint(text) : parseNumber(text)) !== undefined);
-  });
+function areValid({ type, flags }: Field, texts: readonly string[]): boolean {
+  if ((type !== 'NUMERIC' && type !== 'GEO') || flags.includes('NOINDEX')) return true;
+  return texts.every((text) => (type === 'GEO' ? parsePoint(text) : parseNumber(text)) !== undefined);
+}
+
+function numberAt(content: Content, at: number): number {
+  return (
+    (content.charCodeAt(at) << 24) |
+    (content.charCodeAt(at + 1) << 16) |
+    (content.charCodeAt(at + 2) << 8) |
+    content.charCodeAt(at + 3)
+  );
+}
+
+function startOf(content: Content, field: number): number {
+  return field === 0 ? NUMBER_BYTES * (1 + numberAt(content, 0)) : numberAt(content, NUMBER_BYTES * field);
+}
+
+function textAt(content: Content, at: number): string | undefined {
+  const length = numberAt(content, at) - 1;
+  return length < 0 ? undefined : content.slice(at + NUMBER_BYTES, at + NUMBER_BYTES + length);
+}
+
+export function hasField(content: Content, field: number): boolean {
+  return field < numberAt(content, 0);
+}
+
+export function valuesIn({ keyType }: IndexDefinition, content: Content, field: number): readonly string[] {
+  const end = startOf(content, field + 1);
+  let at = startOf(content, field);
+  if (keyType === 'HASH') return at === end ? [] : [textAt(content, at)!];
+  const values: string[] = [];
+  for (
+    at += NUMBER_BYTES + (textAt(content, at)?.length ?? 0);
+    at < end;
+    at += NUMBER_BYTES + values.at(-1)!.length
+  )
+    values.push(textAt(content, at)!);
+  return values;
+}
+
+/** Returns the value of a field that has a column. */
+export function shownValue(content: Content, field: number): string | undefined {
+  const start = startOf(content, field);
+  return start === startOf(content, field + 1) ? undefined : textAt(content, start);
 }
 
 export function changedFields(
-  index: IndexDefinition,
+  { fields }: IndexDefinition,
   before: Content | undefined,
-  after: Content | undefined,
+  after: Content,
 ): Change['fields'] {
   if (before === undefined) return 'new';
-  if (after === undefined || !isIndexable(index, before) || !isIndexable(index, after)) return 'all';
-  const changed = [...index.fields.keys()].filter((field) => {
-    const [a, b] = [before.values[field] as string[], after.values[field] as string[]];
-    return (
-      a.length !== b.length ||
-      a.some((text, at) => text !== b[at]) ||
-      before.shown?.[field] !== after.shown?.[field]
-    );
-  });
-  return changed.length === index.fields.length ? 'all' : changed;
+  if (before === INVALID || after === INVALID) return 'all';
+  const packed = (content: Content, field: number): string =>
+    content.slice(startOf(content, field), startOf(content, field + 1));
+  const changed = [...fields.keys()].filter((field) => packed(before, field) !== packed(after, field));
+  return changed.length === fields.length ? 'all' : changed;
 }
 
 export function combineChanges({ fields: earlier }: Change, { content, fields }: Change): Change {
@@ -70,8 +131,6 @@ export function combineChanges({ fields: earlier }: Change, { content, fields }:
   return { content, fields: typeof fields === 'string' ? 'all' : [...new Set(earlier.concat(fields))] };
 }
 
-export function bytesOfChange(key: string, { content }: Change): number {
-  let bytes = DOCUMENT_BYTES + key.length;
-  for (const texts of content?.values ?? []) for (const text of texts) bytes += VALUE_BYTES + text.length;
-  return bytes;
+export function bytesOfChange(key: string, { content = '' }: Change): number {
+  return CHANGE_BYTES + key.length + content.length;
 }

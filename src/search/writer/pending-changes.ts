@@ -43,14 +43,10 @@ export class PendingChanges {
     return host.withViewAt(
       0,
       (view) => {
-        const contents = readFromView(this.index, view, keys, (document) => contentOf(this.index, document));
-        for (const key of keys) {
-          const content = contents.get(key);
-          this.add(key, {
-            content: content && { ...content, values: content.values.slice(0, this.unread.get(key)) },
-            fields: 'all',
-          });
-        }
+        const contents = readFromView(this.index, view, keys, (document, key) =>
+          contentOf(this.index, document, this.unread.get(key)),
+        );
+        for (const key of keys) this.add(key, { content: contents.get(key), fields: 'all' });
       },
       keys,
     );

@@ -15,9 +15,9 @@ import {
 } from '../index/field-values.js';
 import type { Run, SectionName, Unit } from '../storage/run.js';
 import type { RunWriter } from '../storage/run-writer.js';
-import { sortInSteps } from '../storage/sorting.js';
 import { buildCells } from './cell-writer.js';
-import { type Change, type Content, isIndexable, shownValue } from './content.js';
+import { type Change, type Content, hasField, INVALID, shownValue, valuesIn } from './content.js';
+import { IntList, Inverter } from './inverter.js';
 import type { WriteContext } from './settings.js';
 import { TextBuilder } from './text-builder.js';
 
@@ -31,21 +31,26 @@ const DOUBLE = Buffer.alloc(8);
 
 /** Collects the lists of one section. */
 class TermLists {
-  private readonly lists = new Map<string, number[]>();
+  private readonly inverter: Inverter;
+  private readonly docs = new IntList();
 
-  add(term: string, doc: number): void {
-    const docs = this.lists.get(term);
-    if (docs === undefined) this.lists.set(term, [doc]);
-    else if (docs[docs.length - 1] !== doc) docs.push(doc);
+  constructor(private readonly context: WriteContext) {
+    this.inverter = new Inverter(context.task.random.u32());
   }
 
-  async write({ task, out }: WriteContext, section: SectionName): Promise<void> {
-    if (this.lists.size === 0) return;
-    await task.forEach(await sortInSteps([...this.lists.keys()], task.pause), (term) => {
-      for (const doc of this.lists.get(term)!) out.add(doc);
-      out.endTerm(term);
+  add(term: string, doc: number): void {
+    this.inverter.addOccurrence(this.inverter.termOf(term));
+    this.docs.push(doc);
+  }
+
+  write(section: SectionName): Promise<void> {
+    const [docs, next] = [this.docs.items, this.inverter.next.items];
+    return this.inverter.write(this.context, section, (first) => {
+      let at = first;
+      while (at >= 0 && docs[at] === docs[first]) at = next[at]!;
+      this.context.out.add(docs[first]!);
+      return at;
     });
-    out.endSection(section);
   }
 }
 
@@ -59,7 +64,7 @@ export async function buildRun(
   const [live, failed]: [LiveEntry[], RunEntry[]] = [[], []];
   await task.forEach(
     entries,
-    (entry) => entry.content && (isIndexable(index, entry.content) ? live : failed).push(entry as LiveEntry),
+    (entry) => entry.content && (entry.content === INVALID ? failed : live).push(entry as LiveEntry),
   );
   writeDocs(out, 'document/failed', failed);
   writeDocs(
@@ -67,29 +72,24 @@ export async function buildRun(
     'document/deleted',
     entries.filter(({ content }) => content === undefined),
   );
+  const isBase = live.every(({ fields }) => fields === 'new');
   const select = (unit: Unit, isInUnit: (field: number) => boolean): readonly LiveEntry[] => {
-    const selected = live.filter(({ fields }) => typeof fields === 'string' || fields.some(isInUnit));
-    writeDocs(
-      out,
-      `${unit}/replaced`,
-      selected.filter(({ fields }) => typeof fields !== 'string'),
-    );
+    if (isBase) return live;
+    const selected = live.filter(({ fields }) => (fields as readonly number[]).some(isInUnit));
+    writeDocs(out, `${unit}/replaced`, selected);
     return selected;
   };
   const textFields = index.fields.flatMap(({ type, flags }, at) =>
     type === 'TEXT' && !flags.includes('NOINDEX') ? at : [],
   );
-  const text = new TextBuilder(context);
-  await task.forEach(
+  await new TextBuilder(
+    context,
+    textFields,
     select('text', (field) => textFields.includes(field)),
-    (entry) => {
-      for (const field of textFields) text.add(entry.doc, field, valuesOf(entry, field) ?? []);
-    },
-  );
-  await text.write();
+  ).write();
   for (const [number, field] of index.fields.entries()) {
-    const selected = select(number, (other) => other === number).filter(
-      (entry) => valuesOf(entry, number) !== undefined,
+    const selected = select(number, (other) => other === number).filter((entry) =>
+      hasField(entry.content, number),
     );
     if (selected.length === 0) continue;
     if (hasColumn(field)) await writeColumn(context, number, selected);
@@ -98,23 +98,21 @@ export async function buildRun(
       writeDocs(
         out,
         `${number}/missing`,
-        selected.filter((entry) => valuesOf(entry, number)!.length === 0),
+        selected.filter((entry) => valuesIn(index, entry.content, number).length === 0),
       );
     if (field.type === 'VECTOR')
       await buildCells(
         context,
         number,
-        selected.flatMap((entry) => valuesOf(entry, number)!.map((blob) => ({ doc: entry.doc, blob }))),
+        selected.flatMap((entry) =>
+          valuesIn(index, entry.content, number).map((blob) => ({ doc: entry.doc, blob })),
+        ),
         largest,
       );
     else if (field.type !== 'TEXT') await writeTerms(context, number, selected);
   }
   out.header.documents = entries.length;
   return out.finish();
-}
-
-function valuesOf({ content }: LiveEntry, field: number): readonly string[] | undefined {
-  return content.values[field] as readonly string[] | undefined;
 }
 
 function writeDocs(out: RunWriter, section: SectionName, entries: readonly RunEntry[]): void {
@@ -135,14 +133,14 @@ async function writeTerms(
   entries: readonly LiveEntry[],
 ): Promise<void> {
   const { index, task } = context;
-  const lists = new TermLists();
+  const lists = new TermLists(context);
   await task.forEach(entries, (entry) => {
-    for (const value of valuesOf(entry, number)!) {
+    for (const value of valuesIn(index, entry.content, number)) {
       for (const term of termsOf(index.fields[number]!, value)) lists.add(term, entry.doc);
       task.spend(value.length);
     }
   });
-  await lists.write(context, `${number}/terms`);
+  await lists.write(`${number}/terms`);
 }
 
 /** A document is *irregular* if the column has only a part of its value: the first of several numbers, or the start of a long text. */
@@ -154,12 +152,12 @@ async function writeColumn(
   const { index, task, out } = context;
   const field = index.fields[number]!;
   const irregular: RunEntry[] = [];
-  const order = new TermLists();
+  const order = new TermLists(context);
   await task.forEach(entries, (entry) => {
     const shown = shownValue(entry.content, number);
     if (field.type === 'NUMERIC') {
       const single = parseNumber(shown ?? '');
-      const { length } = valuesOf(entry, number)!;
+      const { length } = valuesIn(index, entry.content, number);
       if (shown === undefined ? length > 0 : single === undefined || length !== 1) irregular.push(entry);
       const first = single ?? Number(sortValueOf(field, shown));
       if (!Number.isNaN(first)) out.addBytes(entry.doc, DOUBLE, 0, DOUBLE.writeDoubleBE(first));
@@ -171,7 +169,7 @@ async function writeColumn(
   });
   out.endSection(`${number}/values`);
   writeDocs(out, `${number}/irregular`, irregular);
-  await order.write(context, `${number}/order`);
+  await order.write(`${number}/order`);
 }
 
 /** Writes the keys of a base, in ascending order. */

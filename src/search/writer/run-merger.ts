@@ -1,6 +1,7 @@
 /** Merges runs. It reads each input once and in order, and keeps only the new numbers of the documents in memory. */
 
 import type { Position } from '../../slot/model/position.js';
+import { compareRanges } from '../../util/bytes.js';
 import { Heap } from '../../util/heap.js';
 import type { DocSet } from '../storage/doc-set.js';
 import { Dictionary, END, ListReader } from '../storage/list-reader.js';
@@ -21,7 +22,9 @@ export interface MergeInput {
 
 interface TermCursor extends MergedLayer {
   readonly dictionary: Dictionary;
-  term: string;
+  /** Where the current term is in the dictionary's bytes. */
+  termFrom: number;
+  termTo: number;
   list: ListReader;
   /** The new number of the list's current entry. */
   doc: number;
@@ -131,14 +134,18 @@ export async function mergeRuns(context: WriteContext, inputs: readonly MergeInp
   return out.finish();
 }
 
+function compareTerms(a: TermCursor, b: TermCursor): number {
+  return compareRanges(a.dictionary.bytes, a.termFrom, a.termTo, b.dictionary.bytes, b.termFrom, b.termTo);
+}
+
 class SectionMerger {
-  private readonly terms = new Heap<TermCursor>((a, b) => a.term < b.term);
+  private readonly terms = new Heap<TermCursor>((a, b) => compareTerms(a, b) < 0);
   /** The cursors that have entries of the current term. */
   private readonly lists = new Heap<TermCursor>((a, b) => a.doc < b.doc);
   /** The cursors that have yet to move to their next term. */
   private readonly exhausted: TermCursor[];
   private readonly countsWords: boolean;
-  private term = '';
+
   private entries = 0;
 
   constructor(
@@ -153,7 +160,8 @@ class SectionMerger {
       hidden,
       numbers,
       dictionary: new Dictionary(task, run, section),
-      term: '',
+      termFrom: 0,
+      termTo: 0,
       list: new ListReader(task, run),
       doc: -1,
       next: 0,
@@ -187,21 +195,24 @@ class SectionMerger {
       cursor.doc = renumber(cursor, doc);
       lists.replaceFirst(cursor);
     }
+    if (lists.items.length === 0) out.endTerm(cursor.dictionary.bytes, cursor.termFrom, cursor.termTo);
     return true;
   }
 
   private startTerm(): boolean {
     const { terms, exhausted } = this;
-    this.context.out.endTerm(this.term);
+
     for (; exhausted.length > 0; exhausted.pop()) {
       const cursor = exhausted[exhausted.length - 1]!;
       const { dictionary } = cursor;
       if (dictionary.seek(dictionary.number + 1) === END) continue;
-      cursor.term = dictionary.name();
+      cursor.termTo = dictionary.payload().varint() + dictionary.at;
+      cursor.termFrom = dictionary.at;
       terms.push(cursor);
     }
-    if (terms.first === undefined) return false;
-    for (this.term = terms.first.term; terms.items.length > 0 && terms.first.term === this.term; ) {
+    const { first } = terms;
+    if (first === undefined) return false;
+    while (terms.items.length > 0 && compareTerms(terms.first!, first) === 0) {
       const cursor = terms.pop()!;
       cursor.list = cursor.dictionary.list();
       cursor.next = 0;

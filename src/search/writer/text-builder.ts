@@ -2,11 +2,12 @@
 
 import { toUtf8 } from '../arguments.js';
 import type { TextField } from '../index/definition.js';
-import { STEM_MARK, TERM_BYTES_MAX, truncateTerm, VALUE_GAP } from '../index/field-values.js';
+import { STEM_MARK, TERM_BYTES_MAX, VALUE_GAP } from '../index/field-values.js';
 import { stemOf } from '../index/stemming.js';
-import { hasUnspacedText, isStopWord, type Piece, piecesOf, WordScanner } from '../index/tokenizer.js';
+import { hasUnspacedText, type Piece, piecesOf, stopWordsOf, WordScanner } from '../index/tokenizer.js';
 import { END } from '../storage/list-reader.js';
-import { sortInSteps } from '../storage/sorting.js';
+import { type Content, hasField, valuesIn } from './content.js';
+import { IntList, Inverter } from './inverter.js';
 import type { WriteContext } from './settings.js';
 
 /** Fuzzy and wildcard patterns can match a Chinese or Japanese word only as a whole, so a short one is indexed that way too. */
@@ -15,151 +16,152 @@ const WHOLE_WORD_BYTES_MAX = 24;
 /** Further occurrences of a word in one document are dropped, so that its entry fits into the log. */
 const POSITION_BYTES_MAX = 1024 * 1024;
 
-interface Term {
-  /** The document, field and position of each occurrence. A document is its position in the batch. */
-  readonly occurrences: number[];
-  readonly isStopWord: boolean;
-  /** Undefined until it is needed. A word that is its own stem refers to itself. */
-  stem: Term | undefined;
-  /** The weighted number of occurrences in the latest document that has any. */
-  frequency: number;
-}
-
-interface Text {
-  readonly document: number;
-  readonly field: number;
-  readonly value: string;
-  readonly gap: number;
-}
+const UNKNOWN = -1;
 
 export class TextBuilder {
-  private readonly terms = new Map<string, Term>();
-  private readonly texts: Text[] = [];
-  private readonly documents: {
-    readonly doc: number;
-    length: number;
-    weightedLength: number;
-    frequencyMax: number;
-  }[] = [];
-  private text: Text = { document: -1, field: 0, value: '', gap: 0 };
+  private readonly inverter: Inverter;
+  /** The document, field and position of each occurrence. A document is its position in the batch. */
+  private readonly occurrences = new IntList();
+  /** The term of each word's stem, which may be the word itself. */
+  private readonly stems = new IntList();
+  /** The terms with lower numbers are the stop words. */
+  private firstWord = 0;
+  private readonly lengths: Int32Array;
+  private readonly weightedLengths: Float64Array;
+  /** The document and the field that are being read. */
+  private document = 0;
+  private field = 0;
   private position = 0;
-  private weight = 1;
   private isStemmed = false;
 
-  constructor(private readonly context: WriteContext) {}
-
-  /** Documents must be added in ascending order. */
-  add(doc: number, field: number, values: readonly string[]): void {
-    const { documents } = this;
-    if (documents.at(-1)?.doc !== doc) documents.push({ doc, length: 0, weightedLength: 0, frequencyMax: 0 });
-    values.forEach((value, at) => {
-      this.texts.push({ document: documents.length - 1, field, value, gap: at === 0 ? 0 : VALUE_GAP });
-    });
+  constructor(
+    private readonly context: WriteContext,
+    private readonly fields: readonly number[],
+    private readonly documents: readonly { readonly doc: number; readonly content: Content }[],
+  ) {
+    this.inverter = new Inverter(context.task.random.u32());
+    this.lengths = new Int32Array(documents.length);
+    this.weightedLengths = new Float64Array(documents.length);
   }
 
   async write(): Promise<void> {
-    const { task, out } = this.context;
+    const { index, task, out } = this.context;
+    if (this.documents.length === 0 || this.fields.length === 0) return;
+
+    for (const word of stopWordsOf(index))
+      this.firstWord = Math.max(this.firstWord, this.inverter.termOf(word) + 1);
     await this.invert();
-    await task.forEach(await sortInSteps([...this.terms.keys()], task.pause), (term) => this.writeTerm(term));
-    out.endSection('text/terms');
-    await task.forEach(this.documents, ({ doc, length, weightedLength, frequencyMax }) => {
+    const frequencies = await this.writeTerms();
+    await task.forEach(this.documents, ({ doc }, at) => {
+      const length = this.lengths[at]!;
       out.header.words += length;
       out.scratch
-        .varint(length)
-        .varint(Math.min(END, Math.ceil(weightedLength)))
-        .varint(Math.min(END, Math.ceil(frequencyMax)));
+        .varint32(length)
+        .varint32(Math.min(END, Math.ceil(this.weightedLengths[at]!)))
+        .varint32(Math.min(END, Math.ceil(frequencies[at]!)));
       out.addScratch(doc);
     });
     out.endSection('text/lengths');
   }
 
   /** Each word is a step, because a single value can be very long. */
-  private invert(): Promise<void> {
-    let next = 0;
+  private async invert(): Promise<void> {
+    const { inverter } = this;
+    const texts = this.texts();
     let scanner = new WordScanner('');
     let pieces: Iterator<Piece, undefined> | undefined;
-    return this.context.task.repeat(() => {
+    await this.context.task.repeat(() => {
       if (pieces !== undefined) {
         const piece = pieces.next().value;
         if (piece === undefined) pieces = undefined;
-        else this.addWord(piece.text);
-        if (piece?.bigram !== undefined) this.addOccurrence(this.termOf(piece.bigram), this.position);
-        return true;
-      }
-      const word = scanner.next();
-      if (word === undefined) {
-        if (next === this.texts.length) return false;
-        scanner = this.startText(this.texts[next++]!);
-      } else if (scanner.isAscii || !hasUnspacedText(word)) this.addWord(word);
+        else this.addWord(piece.text, 0, piece.text.length);
+        if (piece?.bigram !== undefined) this.addOccurrence(inverter.termOf(piece.bigram), this.position);
+      } else if (!scanner.advance()) {
+        const text = texts.next().value;
+        if (text === undefined) return false;
+        scanner = new WordScanner(text);
+      } else if (scanner.isAscii && !scanner.hasEscapes)
+        this.addWord(scanner.text, scanner.start, scanner.end);
       else {
-        pieces = piecesOf(word);
-        if (word.length <= WHOLE_WORD_BYTES_MAX && toUtf8(word).length > 2)
-          this.addOccurrence(this.termOf(word), this.position + 1);
+        const word = scanner.word();
+        pieces = hasUnspacedText(word) ? piecesOf(word) : undefined;
+        if (pieces === undefined) this.addWord(word, 0, word.length);
+        else if (word.length <= WHOLE_WORD_BYTES_MAX && toUtf8(word).length > 2)
+          this.addOccurrence(inverter.termOf(word), this.position + 1);
       }
       return true;
     });
   }
 
-  private startText(text: Text): WordScanner {
-    const { flags, weight } = this.context.index.fields[text.field] as TextField;
-    this.position = text.document === this.text.document ? this.position + text.gap : 0;
-    this.text = text;
-    this.weight = weight;
-    this.isStemmed = !flags.includes('NOSTEM');
-    if (text.value === '' && flags.includes('INDEXEMPTY')) this.addOccurrence(this.termOf(''), this.position);
-    return new WordScanner(text.value);
+  /** The caller adds the words of each text before it asks for the next. */
+  private *texts(): Generator<string, undefined> {
+    const { index } = this.context;
+    for (let document = 0; document < this.documents.length; document++) {
+      const { content } = this.documents[document]!;
+      this.position = 0;
+      for (const field of this.fields) {
+        const { flags, weight } = index.fields[field] as TextField;
+        const values = hasField(content, field) ? valuesIn(index, content, field) : [];
+        this.document = document;
+        this.field = field;
+        this.isStemmed = !flags.includes('NOSTEM');
+        for (let at = 0; at < values.length; at++) {
+          if (at > 0) this.position += VALUE_GAP;
+          const start = this.position;
+          if (values[at] === '' && flags.includes('INDEXEMPTY'))
+            this.addOccurrence(this.inverter.termOf(''), start);
+          yield values[at]!;
+          this.lengths[document]! += this.position - start;
+          this.weightedLengths[document]! += (this.position - start) * weight;
+        }
+      }
+    }
   }
 
-  private addWord(word: string): void {
-    const term = this.termOf(word.length > TERM_BYTES_MAX ? truncateTerm(word) : word);
-    if (term.isStopWord) return;
-    const document = this.documents[this.text.document]!;
-    const { occurrences } = term;
-    const isRepeated = occurrences.length > 0 && occurrences[occurrences.length - 3] === this.text.document;
-    term.frequency = (isRepeated ? term.frequency : 0) + this.weight;
-    document.frequencyMax = Math.max(document.frequencyMax, term.frequency);
-    document.weightedLength += this.weight;
-    document.length++;
+  private addWord(text: string, from: number, to: number): void {
+    const { inverter, stems } = this;
+    const term = inverter.termOf(text, from, Math.min(to, from + TERM_BYTES_MAX));
+    if (term < this.firstWord) return;
     this.addOccurrence(term, ++this.position);
     if (!this.isStemmed) return;
-    if (term.stem === undefined) {
+    while (stems.length <= term) stems.push(UNKNOWN);
+    if (stems.items[term] === UNKNOWN) {
+      const word = text.slice(from, to);
       const stem = stemOf(this.context.index, word);
-      term.stem = stem === word ? term : this.termOf(STEM_MARK + stem);
+      stems.items[term] = stem === word ? term : inverter.termOf(STEM_MARK + stem);
     }
-    if (term.stem !== term) this.addOccurrence(term.stem, this.position);
+    if (stems.items[term] !== term) this.addOccurrence(stems.items[term]!, this.position);
   }
 
-  private addOccurrence({ occurrences }: Term, position: number): void {
-    occurrences.push(this.text.document, this.text.field, position);
+  private addOccurrence(term: number, position: number): void {
+    this.inverter.addOccurrence(term);
+    this.occurrences.push(this.document);
+    this.occurrences.push(this.field);
+    this.occurrences.push(position);
   }
 
-  private termOf(word: string): Term {
-    let term = this.terms.get(word);
-    if (term === undefined) {
-      term = {
-        occurrences: [],
-        isStopWord: isStopWord(this.context.index, word),
-        stem: undefined,
-        frequency: 0,
-      };
-      this.terms.set(word, term);
-    }
-    return term;
-  }
-
-  private writeTerm(term: string): void {
-    const { task, out } = this.context;
-    const { occurrences } = this.terms.get(term)!;
-    for (let at = 0; at < occurrences.length; ) {
-      const document = occurrences[at]!;
-      const { doc, length } = this.documents[document]!;
-      out.scratch.varint(length);
-      for (; at < occurrences.length && occurrences[at] === document; at += 3)
+  /** Returns the highest weighted frequency of any term in each document. */
+  private async writeTerms(): Promise<Float64Array> {
+    const { lengths, documents, context } = this;
+    const { out } = context;
+    const [occurrences, next] = [this.occurrences.items, this.inverter.next.items];
+    const weights = context.index.fields.map((field) => (field.type === 'TEXT' ? field.weight : 0));
+    const frequencies = new Float64Array(documents.length);
+    await this.inverter.write(context, 'text/terms', (first) => {
+      const document = occurrences[3 * first]!;
+      let at = first;
+      let frequency = 0;
+      out.scratch.varint32(lengths[document]!);
+      for (; at >= 0 && occurrences[3 * at]! === document; at = next[at]!) {
+        const field = occurrences[3 * at + 1]!;
+        frequency += weights[field]!;
         if (out.scratch.length < POSITION_BYTES_MAX)
-          out.scratch.varint(occurrences[at + 1]!).varint(occurrences[at + 2]!);
-      out.addScratch(doc);
-    }
-    out.endTerm(term);
-    task.spend(occurrences.length >> 1);
+          out.scratch.varint32(field).varint32(occurrences[3 * at + 2]!);
+      }
+      frequencies[document] = Math.max(frequencies[document]!, frequency);
+      out.addScratch(documents[document]!.doc);
+      return at;
+    });
+    return frequencies;
   }
 }

@@ -75,7 +75,7 @@ export class IndexUpdater<R> extends StateRecords implements IndexedState {
     return !ownership.isLogged || containsKey(range, fromKeyName(name));
   }
 
-  putRow(name: string, value: string | undefined): void {
+  putRow(name: string, value: Buffer | undefined): void {
     const { active } = this.state.buffer;
     active.postings.put({ name, value });
     if (value === undefined) active.mayReplaceRecords = true;

@@ -103,7 +103,7 @@ export interface IndexedState extends IndexRecords, Pick<PostingReader, 'derived
   /** The size of a written key before the current command. */
   sizeOf(name: string): number;
   ownsKey(name: string): boolean;
-  putRow(row: string, value: string | undefined): void;
+  putRow(row: string, value: Buffer | undefined): void;
   /** Like `putRow`, and also tells the derived structures and the running queries. */
   updatePostings(update: KeyUpdate, isBackground?: boolean): void;
 }

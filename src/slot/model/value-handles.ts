@@ -91,6 +91,8 @@ export interface Fields {
   all(): Iterable<Pair>;
   /** Like `all`, as latin1 strings. Only a collection that is stored in that form has this method. */
   mapTexts?<Item>(map: (name: string, value: string) => Item): Item[];
+  /** Like `get`, in latin1 and without copying. Only a small hash has it. */
+  getText?(name: string): string | undefined;
   /**
    * Yields all members of a set or sorted set in stored form (with their hash prefix), so that `putStored`
    * does not have to hash them again.

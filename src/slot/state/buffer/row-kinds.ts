@@ -96,7 +96,10 @@ export const RECLAIMS: RowKind<Generation> = {
   bytes: () => ROW_OVERHEAD_BYTES,
 };
 
-export const POSTINGS = namedRows(postingKey, fromLatin1);
+/** The blocks of segments are buffers, and the entries of feature level 7 are strings. */
+export const POSTINGS = namedRows(postingKey, (value: string | Buffer) =>
+  typeof value === 'string' ? fromLatin1(value) : value,
+);
 export const INTERNAL = namedRows(internalKey, (value: Buffer) => value);
 
 function namedRows<Value extends string | Buffer>(

@@ -4,7 +4,7 @@ import { SEGMENTS_LEVEL } from '../../../cluster/features.js';
 import { Reservation } from '../../../runtime/memory/account.js';
 import { CorruptionError } from '../../../storage/corruption.js';
 import { getNow } from '../../../storage/engine/rows.js';
-import { copyIfSmallSlice, fromLatin1 } from '../../../util/bytes.js';
+import { copyIfSmallSlice } from '../../../util/bytes.js';
 import { borrowKey } from '../../model/key-encoding.js';
 import { type Position, positionOfKey } from '../../model/position.js';
 import { internalBatch } from '../../model/request-body.js';
@@ -70,8 +70,8 @@ export class SlotIndexHost extends SlotPostingReader implements IndexHost {
     const { state } = this.slot;
     for (;;) {
       this.checkState();
-      const buffered = this.findBuffered(row)?.value;
-      if (buffered !== undefined) return copyIfSmallSlice(fromLatin1(buffered));
+      const buffered = this.findBuffered<Buffer>(row)?.value;
+      if (buffered !== undefined) return copyIfSmallSlice(buffered);
       const stored = await state.engine.getMany([postingKey(state.stateId, row)]).catch(this.onReadFailed);
       this.checkState();
       if (stored?.[0] !== undefined) return copyIfSmallSlice(stored[0]);

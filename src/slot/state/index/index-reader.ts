@@ -29,10 +29,10 @@ import { ReadView } from '../view.js';
 /** A batch ends early once its values have this size. */
 const BATCH_BYTES_MAX = 1024 * 1024;
 
-const POSTING_READER: RowReader<NamedRow<string>, Posting> = {
+const POSTING_READER: RowReader<NamedRow<string | Buffer>, Posting> = {
   kind: POSTINGS,
   stored: (key, value) => [parsePostingKey(key), toLatin1(value)],
-  buffered: ({ name, value }) => [name, value!],
+  buffered: ({ name, value }) => [name, value as string],
 };
 
 export interface IndexedSlot {
@@ -149,10 +149,10 @@ export class SlotPostingReader implements PostingReader {
     }
   }
 
-  protected findBuffered(name: string): NamedRow<string> | undefined {
+  protected findBuffered<Value extends string | Buffer = string>(name: string): NamedRow<Value> | undefined {
     const probe = { name, value: undefined };
     const [older, newer] = this.slot.state.buffer.layers();
-    return newer?.postings.get(probe) ?? older!.postings.get(probe);
+    return (newer?.postings.get(probe) ?? older!.postings.get(probe)) as NamedRow<Value> | undefined;
   }
 
   private async readStored(rows: readonly string[]): Promise<readonly NamedRow<string>[] | undefined> {

@@ -104,6 +104,13 @@ export class InlineFields extends HashOrderedFields {
     super(inline);
   }
 
+  getText(name: string): string | undefined {
+    const { keys, values } = this.inline.root;
+    for (let at = 0; at < keys.length; at++)
+      if (keys[at]!.length === HASH_BYTES + name.length && keys[at]!.endsWith(name)) return values[at];
+    return undefined;
+  }
+
   mapTexts<Item>(map: (name: string, value: string) => Item): Item[] {
     const { keys, values } = this.inline.root;
     return keys.map((key, at) => map(key.slice(HASH_BYTES), values[at]!));
