@@ -12,7 +12,7 @@ import { type Env, pause } from '../runtime/env.js';
 import { Reservation } from '../runtime/memory/account.js';
 import { maxOf, pushAll, sumOf } from '../util/lists.js';
 import { quote } from './arguments.js';
-import type { QueryOptions } from './commands/query-options.js';
+import type { QueryOptions, QuerySettings } from './commands/query-options.js';
 import { type Catalog, findIndex, signatureOf } from './index/catalog.js';
 import { findField, type IndexDefinition } from './index/definition.js';
 import {
@@ -59,6 +59,8 @@ type RequestPlan = (index: IndexDefinition) => (slot: number, slotCount: number)
 export interface TableState {
   catalog?: Catalog;
   readonly limiter: QueryLimiter;
+  /** Shared by all tables of the node. */
+  readonly settings: QuerySettings;
 }
 
 /** The node services that a search command uses, for one client and its selected table. */
@@ -118,6 +120,10 @@ export class Coordinator {
       return query();
     };
     return this.state.limiter.run(start, hasOwnTimeout ? timeoutMs : undefined);
+  }
+
+  get settings(): QuerySettings {
+    return this.state.settings;
   }
 
   get remainingMs(): number {

@@ -116,6 +116,8 @@ export interface QueryText {
   readonly slop?: number;
   readonly isInOrder?: boolean;
   readonly scorer?: ScorerName;
+  /** For FT.PROFILE: the path from the root of the syntax tree to the only clause that is evaluated. */
+  readonly clause?: readonly number[] | undefined;
   /** Set by a slot that answers from postings, which have only English stems and no Chinese or Japanese words. */
   readonly isLegacy?: boolean;
 }

@@ -10,10 +10,17 @@ import { aggregate, cursor, tagValues } from './aggregate/commands.js';
 import { Cursors } from './aggregate/cursors.js';
 import { ArgumentReader } from './arguments.js';
 import { waitForBackfill } from './commands/backfill-wait.js';
+import { config } from './commands/config.js';
 import { alter, changeAlias, create, dropIndex, dropLegacy, list } from './commands/definitions.js';
+import { deleteDocument, getDocument, getDocuments } from './commands/documents.js';
+import { explain, explainAsLines } from './commands/explain.js';
 import { info } from './commands/info.js';
+import { profile } from './commands/profile.js';
+import { DEFAULT_SETTINGS } from './commands/query-options.js';
 import { type NewIndex, parseCreate } from './commands/schema.js';
 import { search } from './commands/search.js';
+import { spellCheck } from './commands/spelling.js';
+import { changeDictionary, dumpDictionary, dumpSynonyms, updateSynonyms } from './commands/word-lists.js';
 import { Coordinator, type SearchTable, type TableState } from './coordinator.js';
 import { coversKey } from './index/definition.js';
 import { QueryLimiter } from './query-limiter.js';
@@ -38,6 +45,7 @@ export interface TableSearch {
 export class SearchService {
   private readonly tables = new Map<number, TableState>();
   private readonly cursors = new Cursors();
+  private readonly settings = { ...DEFAULT_SETTINGS };
 
   private readonly handlers: Readonly<Record<SearchCommandName, Handler>> = {
     'ft.create': create,
@@ -53,11 +61,27 @@ export class SearchService {
     'ft.aggregate': (coordinator, input) => aggregate(coordinator, input, this.cursors),
     'ft.cursor': (coordinator, input) => cursor(coordinator, input, this.cursors),
     'ft.tagvals': tagValues,
+    'ft.explain': explain,
+    'ft.explaincli': explainAsLines,
+    'ft.profile': (coordinator, input) => profile(coordinator, input, this.cursors),
+    'ft.spellcheck': spellCheck,
+    'ft.dictadd': changeDictionary('add'),
+    'ft.dictdel': changeDictionary('delete'),
+    'ft.dictdump': dumpDictionary,
+    'ft.synupdate': updateSynonyms,
+    'ft.syndump': dumpSynonyms,
+    'ft.get': getDocument,
+    'ft.mget': getDocuments,
+    'ft.del': deleteDocument,
+    'ft.config': config,
   };
 
   private stateOf({ tableId, env }: SearchTable): TableState {
     if (!this.tables.has(tableId))
-      this.tables.set(tableId, { limiter: new QueryLimiter(env, CONCURRENT_QUERIES_MAX) });
+      this.tables.set(tableId, {
+        limiter: new QueryLimiter(env, CONCURRENT_QUERIES_MAX),
+        settings: this.settings,
+      });
     return this.tables.get(tableId)!;
   }
 

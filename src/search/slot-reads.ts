@@ -15,6 +15,7 @@ import { HitSearch, projectionOf } from './engine/hits.js';
 import { type Execution, withSnapshot } from './engine/snapshot.js';
 import { listTerms } from './engine/terms.js';
 import { signatureOf } from './index/catalog.js';
+import type { IndexDefinition } from './index/definition.js';
 import { readPostings } from './legacy/reads.js';
 import {
   DEFAULT_TIMEOUT_MS,
@@ -42,7 +43,7 @@ export async function answerRead(reader: TaskReader, message: SlotRead): Promise
     const timeoutMs =
       message.kind === 'query' ? message.query.timeoutMs : (message.timeoutMs ?? DEFAULT_TIMEOUT_MS);
     const search: Search = (memory, pause) =>
-      readSegments({ writer, memory, pause, nowMs }, message, timeoutMs);
+      readSegments({ writer, memory, pause, nowMs }, index, message, timeoutMs);
     return latin1(await RunningReads.of(host).answer(message.call, timeoutMs, search));
   } catch (error) {
     if (error instanceof CommandError || error instanceof OutOfMemory)
@@ -51,8 +52,15 @@ export async function answerRead(reader: TaskReader, message: SlotRead): Promise
   }
 }
 
-function readSegments(execution: Execution, message: SlotRead, timeoutMs: number): Promise<object> {
-  const { index, host } = execution.writer.set;
+function readSegments(
+  execution: Execution,
+  { synonyms }: IndexDefinition,
+  message: SlotRead,
+  timeoutMs: number,
+): Promise<object> {
+  const { host } = execution.writer.set;
+  // The writer keeps its definition when only the synonyms change.
+  const index = { ...execution.writer.set.index, synonyms };
   switch (message.kind) {
     case 'info': {
       const backfilledKeys = readManifest(host.records, index.id)?.scan?.done;

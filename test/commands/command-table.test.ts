@@ -91,7 +91,7 @@ test('each command has a unique name, one handler, and flags that match the hand
     // commands have none either.
     if (spec.group === 'scripting' || handlerCount === 2) continue;
     // The client's node coordinates a search command, which still reads or writes as far as ACLs are concerned.
-    if (spec.group === 'search') {
+    if (spec.group === 'search' && !spec.flags.includes('admin')) {
       assert.notEqual(spec.flags.includes('write'), spec.flags.includes('readonly'), spec.name);
       continue;
     }

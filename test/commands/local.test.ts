@@ -248,7 +248,7 @@ test('COMMAND describes all commands, and COMMAND DOCS skips unknown ones', asyn
   );
   assert.match(
     await reply('command list filterby aclcat dangerous'),
-    /"flushall", "flushdb", "ft.drop", "ft.dropindex", "hotkeys\|get", .*"info", "keys"/,
+    /"flushall", "flushdb", "ft.config", "ft.drop", "ft.dropindex", "hotkeys\|get", .*"info", "keys"/,
   );
   assert.match(
     await reply('command info mset'),

@@ -11,11 +11,13 @@ import { type DataType, type EventKind, type Feature, fullPlan } from './plan.js
 
 const EXCLUDED_COMMANDS = {
   'describe or configure one node or connection':
-    'bgsave client cluster command config debug discard echo hello hotkeys info lastsave latency module monitor ' +
+    'bgsave client cluster command config debug discard echo ft.config hello hotkeys info lastsave latency module monitor ' +
     'pfselftest ping quit reset role save sentinel slowlog time unwatch waitaof',
   'use no keys, and are tested under faults in test/sim/pubsub.test.ts':
     'psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe',
   'belong to the replication protocol of Redis': 'psync replconf sync',
+  'are built on the queries and catalog changes that are covered, and are tested in test/search/query-tools.test.ts':
+    'ft.del ft.dictadd ft.dictdel ft.dictdump ft.explain ft.explaincli ft.get ft.mget ft.profile ft.spellcheck ft.syndump ft.synupdate',
   'always return the same reply': 'swapdb',
   'depend on the access history, which is not replicated': 'object|freq object|idletime',
 };
@@ -27,7 +29,7 @@ const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', str
   stream: 'STREAMS_8 XDELEX_PENDING',
   bloom: 'PROBABILISTIC_TYPES',
   transactions: 'DIST_TXN SHARED_LOCKS READ_VALIDATION PATTERN_CLAIMS',
-  indexes: 'SEARCH SKIP_INITIAL_SCAN TXN_DROPS_INDEXES',
+  indexes: 'SEARCH SEGMENTS SKIP_INITIAL_SCAN TXN_DROPS_INDEXES',
   hash: 'UNCHANGED_HASH_WRITES',
   'async tables': 'TERM_QUERY',
   'size limits': 'TABLE_LIMITS MEASURED_USAGE ACCESS_HISTORY SetTableLimit',

@@ -199,10 +199,22 @@ ft.create: index [ON (HASH | JSON)] [PREFIX #count prefix...] [LANGUAGE language
 ft.cursor: (READ index #cursor [COUNT #count] | DEL index #cursor)
 ft.drop: index [KEEPDOCS]
 ft.dropindex: index [DD]
-ft.info: index
+ft.config: (GET ~pattern | SET name value)
+ft.del: index document [DD]
+ft.dictadd ft.dictdel: dictionary term...
+ft.dictdump: dictionary
+ft.explain ft.explaincli: index query [DIALECT #dialect]
+ft.get: index document
+ft.info ft.syndump: index
+ft.mget: index document...
+ft.profile: index (SEARCH | AGGREGATE) [LIMITED] QUERY query [option...]
 ft.search: ${QUERY} [NOCONTENT] [WITHSCORES] [WITHPAYLOADS] [WITHSORTKEYS] [FILTER field %min %max]...
   [GEOFILTER field %longitude %latitude %radius unit]... [INKEYS #count key...] [INFIELDS #count field...]
   [RETURN #count (field [AS name])...] [SORTBY field [ASC | DESC]] ${LIMIT}
+  [SUMMARIZE [FIELDS #count field...] [FRAGS #count] [LEN #words] [SEPARATOR separator]]
+  [HIGHLIGHT [FIELDS #count field...] [TAGS open close]]
+ft.spellcheck: index query [DISTANCE #distance] [TERMS (INCLUDE | EXCLUDE) dictionary]... [DIALECT #dialect]
+ft.synupdate: index group term...
 ft.tagvals: index field
 
 pfadd: @key [element...]

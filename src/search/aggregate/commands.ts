@@ -27,8 +27,11 @@ export async function aggregate(
   input: ArgumentReader,
   cursors: Cursors,
 ): Promise<Reply> {
-  const [name, args] = [input.text('index'), input.rest()];
-  const request = parseRequest(input);
+  const [name, given] = [input.text('index'), input.rest()];
+  const request = parseRequest(input, coordinator.settings);
+  // The slots parse the arguments again, without this node's settings.
+  const { dialect, scorer } = request.query;
+  const args = given.concat('DIALECT', String(dialect), scorer === undefined ? [] : ['SCORER', scorer]);
   return coordinator.inTurn(request.query, async () => {
     const budget = new Budget(coordinator.table.env, coordinator.remainingMs, coordinator.memory);
     return complete(

@@ -2,7 +2,7 @@
 
 import { CommandError } from '../../commands/core/command-spec.js';
 import { parseNumber, quote } from '../arguments.js';
-import { type Field, findField, type IndexDefinition } from '../index/definition.js';
+import { type Field, findField, type IndexDefinition, inSchemaOrder } from '../index/definition.js';
 import type { Hit, SlotQuery } from '../messages.js';
 import { parseQuery } from '../query/parser.js';
 import type { Query } from '../query/syntax.js';
@@ -77,7 +77,7 @@ export class AggregatePlan {
   rowOf(hit: Hit): Row {
     const row: Row = new Map(hit.distances);
     if (this.request.addsScores) row.set(SCORE, hit.score);
-    for (const [field, text] of hit.content ?? []) row.set(field, text);
+    for (const [field, text] of inSchemaOrder(this.index, hit.content)) row.set(field, text);
     let at = 0;
     for (const { alias, source, field } of this.properties) {
       const text = source === KEY ? hit.key : hit.loaded?.[at++];

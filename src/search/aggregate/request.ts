@@ -7,6 +7,7 @@ import {
   defaultQueryOptions,
   parseAliasedNames,
   type QueryOptions,
+  type QuerySettings,
 } from '../commands/query-options.js';
 import type { SortOrder } from '../messages.js';
 import { compileExpression, type Expression } from './expression.js';
@@ -55,8 +56,8 @@ export interface AggregateRequest {
   cursor?: CursorOptions;
 }
 
-export function parseRequest(input: ArgumentReader): AggregateRequest {
-  return new RequestParser(input).parse();
+export function parseRequest(input: ArgumentReader, settings?: QuerySettings): AggregateRequest {
+  return new RequestParser(input, settings).parse();
 }
 
 class RequestParser {
@@ -65,8 +66,11 @@ class RequestParser {
   private readonly steps: (() => Step)[] = [];
   private arrangement: ArrangeStep | undefined;
 
-  constructor(private readonly input: ArgumentReader) {
-    const query = defaultQueryOptions(input.text('query'));
+  constructor(
+    private readonly input: ArgumentReader,
+    settings: QuerySettings | undefined,
+  ) {
+    const query = defaultQueryOptions(input.text('query'), settings);
     this.request = { query, load: new Map(), steps: [], loadsAll: false, addsScores: false };
   }
 

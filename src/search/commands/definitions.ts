@@ -50,9 +50,11 @@ export async function alter(coordinator: Coordinator, input: ArgumentReader): Pr
   return OK;
 }
 
-function checkSize(catalog: Catalog): Catalog {
+export function checkSize(catalog: Catalog): Catalog {
   if (JSON.stringify(catalog).length <= CATALOG_BYTES_MAX) return catalog;
-  throw new CommandError('ERR the index definitions of a table may take at most 512 KiB');
+  throw new CommandError(
+    'ERR the index definitions, synonyms and dictionaries of a table may take at most 512 KiB',
+  );
 }
 
 export function dropIndex(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {

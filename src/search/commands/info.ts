@@ -9,7 +9,6 @@ type Entries = readonly (readonly [name: string, value: Reply])[];
 
 /** They describe RediSearch's memory layout and are always zero. node-redis 4 fails if their positions are missing. */
 const UNUSED_STATISTICS = [
-  'inverted_sz_mb',
   'vector_index_sz_mb',
   'total_inverted_index_blocks',
   'offset_vectors_sz_mb',
@@ -50,6 +49,7 @@ export async function info(coordinator: Coordinator, input: ArgumentReader): Pro
     ['max_doc_id', integer(sum((slot) => slot.documents))],
     ['num_terms', integer(0)],
     ['num_records', integer(sum((slot) => slot.words))],
+    ['inverted_sz_mb', decimal(sum(({ bytes = 0 }) => bytes) / 2 ** 20)],
     ...UNUSED_STATISTICS.map((name) => [name, decimal(0)] as const),
     ['hash_indexing_failures', failures],
     ['indexing', integer(isIndexing ? 1 : 0)],
@@ -58,6 +58,7 @@ export async function info(coordinator: Coordinator, input: ArgumentReader): Pro
     ['cursor_stats', namedMap([])],
     ...(index.stopWords === undefined ? [] : [['stopwords_list', texts(index.stopWords)] as const]),
     ['Index Errors', namedMap([['indexing failures', failures]])],
+    ['legacy_slots', integer(slots.filter(({ isLegacy }) => isLegacy).length)],
   ]);
 }
 

@@ -8,7 +8,7 @@ import { parseLanguage } from './schema.js';
 
 /** The maximum number of results, including those that an offset skips. */
 export const RESULTS_MAX = 1_000_000;
-const DIALECT_MAX = 4;
+export const DIALECT_MAX = 4;
 /** `TIMEOUT 0` stands for this. */
 const TIMEOUT_MS_MAX = 24 * 3_600_000;
 
@@ -18,8 +18,13 @@ export type QueryOptions = { -readonly [Name in keyof QueryText]: QueryText[Name
   hasOwnTimeout?: boolean;
 };
 
-export function defaultQueryOptions(text: string): QueryOptions {
-  return { text, filters: [], params: [], dialect: 1, timeoutMs: DEFAULT_TIMEOUT_MS };
+/** The defaults that FT.CONFIG can change. */
+export type QuerySettings = Pick<QueryOptions, 'dialect' | 'timeoutMs' | 'scorer'>;
+
+export const DEFAULT_SETTINGS: Readonly<QuerySettings> = { dialect: 1, timeoutMs: DEFAULT_TIMEOUT_MS };
+
+export function defaultQueryOptions(text: string, settings = DEFAULT_SETTINGS): QueryOptions {
+  return { text, filters: [], params: [], ...settings };
 }
 
 /** Consumes the next option and returns true, if it is one of the shared options. */
@@ -29,11 +34,7 @@ export function acceptQueryOption(input: ArgumentReader, options: QueryOptions):
   else if (input.accept('INORDER')) options.isInOrder = true;
   else if (input.accept('SLOP')) options.slop = input.integer('SLOP', -1);
   else if (input.accept('DIALECT')) options.dialect = input.integer('DIALECT', 1, DIALECT_MAX);
-  else if (input.accept('TIMEOUT'))
-    [options.timeoutMs, options.hasOwnTimeout] = [
-      Math.min(input.integer('TIMEOUT') || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX),
-      true,
-    ];
+  else if (input.accept('TIMEOUT')) [options.timeoutMs, options.hasOwnTimeout] = [parseTimeout(input), true];
   else if (input.accept('PARAMS')) options.params = parseParams(input.list('PARAMS'));
   else if (input.accept('LANGUAGE')) options.language = parseLanguage(input);
   else if (input.accept('SCORER')) options.scorer = parseScorer(input);
@@ -41,7 +42,11 @@ export function acceptQueryOption(input: ArgumentReader, options: QueryOptions):
   return true;
 }
 
-function parseScorer(input: ArgumentReader): ScorerName {
+export function parseTimeout(input: ArgumentReader): number {
+  return Math.min(input.integer('TIMEOUT') || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX);
+}
+
+export function parseScorer(input: ArgumentReader): ScorerName {
   const scorer = input.keyword('SCORER');
   if (Object.hasOwn(SCORERS, scorer)) return scorer as ScorerName;
   throw new CommandError(`No such scorer ${quote(scorer)}`);

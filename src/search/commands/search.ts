@@ -3,8 +3,11 @@
 import { CommandError } from '../../commands/core/command-spec.js';
 import { array, double, EMPTY_ARRAY, either, integer, latin1, NULL, type Reply } from '../../resp/reply.js';
 import { pushAll } from '../../util/lists.js';
+import { Budget } from '../aggregate/budget.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator, MergedResult } from '../coordinator.js';
+import { Highlighter } from '../highlight/highlighter.js';
+import { acceptMarkup, checkMarkup, hasMarkup, type Markup } from '../highlight/options.js';
 import { findField, type IndexDefinition } from '../index/definition.js';
 import type { Hit, SlotQuery, SortOrder } from '../messages.js';
 import { namedMap } from './info.js';
@@ -14,6 +17,7 @@ import {
   formatNumber,
   parseAliasedNames,
   type QueryOptions,
+  type QuerySettings,
   RESULTS_MAX,
 } from './query-options.js';
 import { unsupported } from './schema.js';
@@ -28,9 +32,9 @@ const FLAGS = [
 ] as const;
 const FILTERS_MAX = 100;
 const IN_FIELDS_MAX = 1024;
-const UNSUPPORTED_OPTIONS = ['SUMMARIZE', 'HIGHLIGHT', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD'];
+const UNSUPPORTED_OPTIONS = ['EXPANDER', 'EXPLAINSCORE', 'PAYLOAD'];
 
-interface SearchRequest {
+interface SearchRequest extends Markup {
   readonly query: QueryOptions;
   readonly flags: Set<(typeof FLAGS)[number]>;
   /** Undefined if the entire document is returned. */
@@ -42,20 +46,44 @@ interface SearchRequest {
 
 export async function search(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
   const name = input.text('index');
+  const request = parseSearch(input, coordinator.settings);
+  return coordinator.inTurn(request.query, async () => {
+    const result = await coordinator.query(name, (index) => {
+      if (hasMarkup(request))
+        checkMarkup(request, index, request.returned !== undefined && request.query.dialect < 3);
+      return planQuery(request, index);
+    });
+    return searchReply(request, hasMarkup(request) ? await withMarkup(coordinator, request, result) : result);
+  });
+}
+
+async function withMarkup(
+  { table, remainingMs, memory }: Coordinator,
+  request: SearchRequest,
+  result: MergedResult,
+): Promise<MergedResult> {
+  const { index, query } = result;
+  const highlighter = new Highlighter(index, query.root, request, new Budget(table.env, remainingMs, memory));
+  const { load } = planQuery(request, index);
+  const hits: Hit[] = [];
+  for (const hit of result.hits) hits.push(await highlighter.apply(hit, load));
+  return { ...result, hits };
+}
+
+export function parseSearch(input: ArgumentReader, settings: QuerySettings): SearchRequest {
   const request: SearchRequest = {
-    query: defaultQueryOptions(input.text('query')),
+    query: defaultQueryOptions(input.text('query'), settings),
     flags: new Set(),
     offset: 0,
     count: 10,
   };
   while (input.hasMore) {
-    if (!acceptQueryOption(input, request.query)) parseOption(input, request);
+    if (!acceptQueryOption(input, request.query) && !acceptMarkup(input, request))
+      parseOption(input, request);
     checkLimits(request.query);
   }
   if (request.returned?.length === 0) request.flags.add('NOCONTENT');
-  return coordinator.inTurn(request.query, async () =>
-    searchReply(request, await coordinator.query(name, (index) => planQuery(request, index))),
-  );
+  return request;
 }
 
 /** Parsing does not yield, and its time grows with the product of these counts and the size of the command. */
@@ -95,7 +123,7 @@ function parseFilter(input: ArgumentReader, option: string, operandCount: number
   return `@${field}:[${operands.join(' ')}]`;
 }
 
-function planQuery(
+export function planQuery(
   { query, flags, returned, sortBy, offset, count }: SearchRequest,
   index: IndexDefinition,
 ): SlotQuery {

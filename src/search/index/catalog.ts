@@ -6,13 +6,15 @@
 
 import type { ScanPosition } from '../../slot/model/txn.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
-import { type IndexDefinition, scannedFieldCount } from './definition.js';
+import { type IndexDefinition, scannedFieldCount, type WordLists } from './definition.js';
 
 export interface Catalog {
   readonly version: number;
   readonly nextId: number;
   readonly indexes: readonly IndexDefinition[];
   readonly aliases: readonly (readonly [alias: string, indexId: number])[];
+  /** The dictionaries of FT.SPELLCHECK. */
+  readonly dictionaries?: WordLists;
 }
 
 export interface IndexRecord {
@@ -84,10 +86,15 @@ export function withCatalog(record: IndexRecord, catalog: Catalog, hasKeys: bool
   return { catalog, revision: record.revision + 1, ...(ids.length > 0 && { backfill }), garbage };
 }
 
-/** As in Redis, FLUSHDB drops the indexes. */
+/** As in Redis, FLUSHDB drops the indexes and dictionaries. */
 export function flushed({ catalog, revision }: IndexRecord): IndexRecord {
-  const version = catalog.version + (catalog.indexes.length > 0 ? 1 : 0);
-  return { catalog: { ...catalog, version, indexes: [], aliases: [] }, revision: revision + 1, garbage: [] };
+  const version =
+    catalog.version + (catalog.indexes.length > 0 || catalog.dictionaries !== undefined ? 1 : 0);
+  return {
+    catalog: { version, nextId: catalog.nextId, indexes: [], aliases: [] },
+    revision: revision + 1,
+    garbage: [],
+  };
 }
 
 /** The merged slot takes the newer catalog, and restarts any backfill that either half needs. */

@@ -18,6 +18,8 @@ export interface IndexDefinition {
   readonly options: readonly string[];
   /** A field's position in this list is its number in postings. Fields are only ever appended. */
   readonly fields: readonly Field[];
+  /** The synonym groups by id. Only queries use them. */
+  readonly synonyms?: WordLists | undefined;
   /** Set by SKIPINITIALSCAN: keys that have not been written since may lack some or all of their postings. */
   readonly partial?: {
     /** The number of fields that the index had when it was last backfilled. */
@@ -26,6 +28,8 @@ export interface IndexDefinition {
     readonly completeFields: number;
   };
 }
+
+export type WordLists = readonly (readonly [name: string, words: readonly string[]])[];
 
 export type Field = TagField | TextField | NumericField | GeoField | VectorField;
 
@@ -83,6 +87,16 @@ export interface VectorField extends FieldBase {
 
 export function findField({ fields }: IndexDefinition, name: string): Field | undefined {
   return fields.find((field) => field.name === name);
+}
+
+/** Hashes do not keep the order in which their fields were written. That of the schema is usually the same. */
+export function inSchemaOrder(
+  { fields }: IndexDefinition,
+  content: readonly (readonly [string, string])[] = [],
+): readonly (readonly [string, string])[] {
+  if (content.length < 2) return content;
+  const ranks = new Map(fields.map(({ identifier }, at) => [identifier, at]));
+  return content.toSorted(([a], [b]) => (ranks.get(a) ?? fields.length) - (ranks.get(b) ?? fields.length));
 }
 
 export function coversKey({ prefixes }: Pick<IndexDefinition, 'prefixes'>, name: string): boolean {

@@ -24,7 +24,8 @@ import {
   parseVectorRange,
 } from './field-clauses.js';
 import { Scanner, toNumber } from './scanner.js';
-import { ALL, type Knn, NOTHING, type Pattern, type Query, type QueryNode } from './syntax.js';
+import { synonymsOf } from './synonyms.js';
+import { ALL, childrenOf, type Knn, NOTHING, type Pattern, type Query, type QueryNode } from './syntax.js';
 
 const QUERY_BYTES_MAX = 1024 * 1024;
 const DEPTH_MAX = 100;
@@ -40,6 +41,15 @@ type Scope = readonly number[] | undefined;
 
 /** Throws a `CommandError` if the query is malformed or too large. */
 export function parseQuery(index: IndexDefinition, options: QueryText): Query {
+  const query = parseWithFilters(index, options);
+  if (options.clause === undefined) return query;
+  // Postings divide words differently, so the path could lead to another clause.
+  if (options.isLegacy) throw new CommandError('ERR FT.PROFILE is not available until the index is rebuilt');
+  const root = options.clause.reduce((node, at) => childrenOf(node)[at] ?? NOTHING, query.root);
+  return { root, distanceNames: [], hasVectors: query.hasVectors };
+}
+
+function parseWithFilters(index: IndexDefinition, options: QueryText): Query {
   const query = new Parser(index, options, options.text).parse();
   const filters = options.filters.map(
     (text) => new Parser(index, { ...options, dialect: 2 }, text).parse().root,
@@ -175,6 +185,15 @@ class Parser {
   private word(fields: Scope): QueryNode | undefined {
     this.countOperand();
     const pattern = this.wordPattern();
+    const node = this.term(pattern, fields);
+    if (node === undefined || pattern.kind !== 'exact' || this.options.isVerbatim) return node;
+    const synonyms = synonymsOf(this.index, pattern.text).flatMap(
+      (text) => this.sequence([{ kind: 'exact', text }], fields) ?? [],
+    );
+    return synonyms.length === 0 ? node : { kind: 'or', children: [node, ...synonyms] };
+  }
+
+  private term(pattern: Pattern, fields: Scope): QueryNode | undefined {
     const isExact = pattern.kind === 'exact';
     if (isExact && this.isSkipped(pattern.text)) return undefined;
     if (pattern.kind !== 'fuzzy' && pattern.kind !== 'wildcard' && this.isDivided(pattern.text))

@@ -4,7 +4,7 @@ import { fromUtf8, toUtf8 } from '../arguments.js';
 import type { Pattern } from './syntax.js';
 
 /** As in Redis, a shorter prefix, suffix or infix matches nothing. */
-const AFFIX_LENGTH_MIN = 2;
+export const AFFIX_LENGTH_MIN = 2;
 /** Wildcard and fuzzy patterns take quadratic time, so they are not matched against longer text. */
 const COMPARED_LENGTH_MAX = 512;
 

@@ -81,3 +81,8 @@ export type Pattern =
 
 export const ALL: QueryNode = { kind: 'all' };
 export const NOTHING: QueryNode = { kind: 'or', children: [] };
+
+export function childrenOf(node: QueryNode): readonly QueryNode[] {
+  if ('children' in node) return node.children;
+  return 'child' in node ? [node.child] : [];
+}

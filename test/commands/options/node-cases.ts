@@ -36,6 +36,7 @@ other blpop l 0 ; ?client unblock 3 <timeout|error>
 
 export const SEARCH_FIXTURE = `hset a t 'running red red fox' u Zebra g X,y n 1 p 10,10 v aaaa e ''
 hset b t 'fox of red' u apple g z n 2 p 20,20 v abcd ; json.set j $ {"t":"fox"}
+ft.dictadd d fax
 ft.create i schema t text u text g tag n numeric p geo`.replaceAll('\n', ' ; ');
 
 /** The end of FT.CREATE or FT.ALTER, and a query that depends on it. */
@@ -59,6 +60,16 @@ ft.create k <|score 0.5|nofreqs> schema t text ; ft.search k red withscores
 ?ft.create k <|language klingon> schema t text <|casesensitive>
 ${FIELD_CASES.map((line) => `ft.create k schema ${line}\nft.create k schema z tag ; ft.alter k schema add ${line}`).join('\n')}
 ft.alter i <|skipinitialscan> schema add v tag ; ft.search i @v:{aaaa}
+ft.create k <|nohl> schema t text ; ?ft.search k fox highlight
+ft.create k <|nooffsets> schema t text ; ?ft.search k fox summarize
+ft.search i fox <|highlight|highlight tags [ ]|summarize|summarize len 1|summarize separator />
+ft.search i fox highlight <|fields 1 u>
+ft.search i red summarize len 1 <|frags 1>
+ft.explain,ft.explaincli i '@t:fox apple' <|dialect 2>
+ft.profile i <search|aggregate> <|limited> query fo*
+ft.spellcheck i fax <|distance 3|terms include d|terms exclude d>
+ft.spellcheck i w'fax' <|dialect 2>
+ft.config <get timeout|set timeout 5>
 ft.dropindex i <|dd> ; dbsize
 ft.drop i <|keepdocs> ; dbsize
 ft.search,ft.aggregate i runs <|verbatim> <|language german>

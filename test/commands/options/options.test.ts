@@ -34,11 +34,8 @@ const WITHOUT_CASE: readonly (readonly [commands: string, options: string, reaso
   ['client|no-evict', 'ON OFF', 'Clients are never evicted.'],
   ['module|loadex', 'CONFIG ARGS', 'The command is rejected.'],
   ['psync', 'FAILOVER', 'The command is rejected.'],
-  [
-    'ft.create',
-    'MAXTEXTFIELDS NOOFFSETS NOHL NOFIELDS',
-    'They trade memory for features, which Talus always keeps.',
-  ],
+  ['ft.create', 'MAXTEXTFIELDS NOFIELDS', 'They trade memory for features, which Talus always keeps.'],
+  ['ft.del', 'DD', 'As in Redis, the key is always deleted.'],
   ['ft.create ft.alter', 'WITHSUFFIXTRIE', 'It only affects speed.'],
   ['ft.search ft.aggregate', 'WITHCOUNT WITHOUTCOUNT', 'The total is always exact.'],
   ['ft.search ft.aggregate', 'TIMEOUT', 'It is honored, but computing takes no simulated time.'],
