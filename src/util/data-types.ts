@@ -32,6 +32,13 @@ export const MODULE_TYPES = {
   'TopK-TYPE': { code: 11, level: 6, group: 'topk', label: 'top-k list', infoCommand: 'TOPK.INFO' },
   'TDIS-TYPE': { code: 12, level: 6, group: 'tdigest', label: 't-digest', infoCommand: 'TDIGEST.INFO' },
   'ReJSON-RL': { code: 13, level: 6, group: 'json', label: 'JSON document' },
+  trietype0: {
+    code: 14,
+    level: 8,
+    group: 'suggestion',
+    label: 'suggestion dictionary',
+    lengthCommand: 'FT.SUGLEN',
+  },
 } as const satisfies Record<string, ModuleDataType>;
 
 const TYPES = {

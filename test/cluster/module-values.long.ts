@@ -35,7 +35,7 @@ interface TypeCommands {
   readonly change: string;
   readonly read: string;
   /** A row that the dashboard shows for the small value. */
-  readonly row: readonly string[];
+  readonly row?: readonly string[];
 }
 
 const KINDS: Readonly<Record<ModuleKind, TypeCommands>> = {
@@ -75,6 +75,12 @@ const KINDS: Readonly<Record<ModuleKind, TypeCommands>> = {
     read: 'topk.query K new',
     row: ['k', '16'],
   },
+  trietype0: {
+    category: 'suggestion',
+    create: 'ft.sugadd K first N',
+    change: 'ft.sugadd K new 1 incr',
+    read: 'ft.sugget K ne',
+  },
   'TDIS-TYPE': {
     category: 'tdigest',
     create: 'tdigest.create K compression N',
@@ -89,6 +95,7 @@ const ADDS: Readonly<Partial<Record<ModuleKind, (n: number) => readonly (string 
   MBbloomCF: (n) => ['cf.add', n],
   'CMSk-TYPE': (n) => ['cms.incrby', n, 1],
   'TopK-TYPE': (n) => ['topk.add', n],
+  trietype0: (n) => ['ft.sugadd', n, 1],
   'TDIS-TYPE': (n) => ['tdigest.add', n],
 };
 
@@ -234,7 +241,7 @@ for (const kind of MODULE_KINDS) {
     assert.deepEqual((await listKeys(node(), request)).keys, [{ key, type: kind, ttlMs: -1 }]);
     const { rows } = await readValue(node(), { ...ACCESS, key, cursor: '0' });
     assert.deepEqual(
-      rows.find(([name]) => name === row[0]),
+      rows.find(([name]) => name === row?.[0]),
       row,
     );
   });

@@ -19,6 +19,7 @@ const GROUPS: readonly (readonly [CommandSpec['group'], string])[] = [
   ['stream', 'Streams'],
   ['json', 'JSON documents'],
   ['search', 'Search'],
+  ['suggestion', 'Autocomplete'],
   ['hyperloglog', 'HyperLogLogs'],
   ['bloom', 'Bloom filters'],
   ['cuckoo', 'Cuckoo filters'],

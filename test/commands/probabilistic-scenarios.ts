@@ -1,5 +1,5 @@
 /**
- * Calls of filter and sketch commands for scenarios.ts, on existing keys, new keys and keys of other types.
+ * Calls of filter, sketch and suggestion commands for scenarios.ts, on existing keys, new keys and keys of other types.
  */
 import { BloomHeader, createBloomHeader } from '../../src/commands/probabilistic/bloom-chain.js';
 import { encodeCuckooHeader } from '../../src/commands/probabilistic/cuckoo-filter.js';
@@ -56,6 +56,10 @@ export const FILTER_SCENARIOS: Readonly<Record<string, readonly string[]>> = {
   'cms.initbyprob': ['cms.initbyprob new 0.01 0.01'],
   'cms.merge': ['cms.merge cms 2 cms cms2 weights 2 3', 'cms.merge none 1 cms', 'cms.merge cms 1 none'],
   'cms.query': ['cms.query cms x no', 'cms.query none x'],
+  'ft.sugadd': ['ft.sugadd sug fox 1 incr', 'ft.sugadd new fox 1 payload p'],
+  'ft.sugdel': ['ft.sugdel sug fox', 'ft.sugdel none fox'],
+  'ft.sugget': ['ft.sugget sug fa fuzzy', 'ft.sugget none f'],
+  'ft.suglen': ['ft.suglen sug', 'ft.suglen none'],
   'tdigest.add': ['tdigest.add td 5 -1', 'tdigest.add none 1'],
   'tdigest.byrank': ['tdigest.byrank td 0 2 99'],
   'tdigest.byrevrank': ['tdigest.byrevrank td 0 2 99'],
@@ -92,6 +96,8 @@ export const FILTER_PREPARATION: readonly string[] = [
   'cms.incrby cms2 x 4',
   'topk.reserve top 2 4 3 0.9',
   'topk.add top x x y',
+  'ft.sugadd sug fox 1',
+  'ft.sugadd sug fig 2',
   'tdigest.create td',
   'tdigest.add td 1 2 3 4',
 ];

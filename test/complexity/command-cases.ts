@@ -437,6 +437,16 @@ export const KINDS: Readonly<Record<string, Kind>> = {
       dump K
       copy K T`,
   },
+  suggestions: {
+    fill: `eval "for i = 1, #ARGV do redis.call('ft.sugadd', KEYS[1], ARGV[i], i) end" 1 K <e$>`,
+    calls: `
+      ft.sugadd K x 1
+      ft.sugdel K e1
+      ft.sugget K e max N
+      ft.sugget K e1 fuzzy
+      ft.suglen K
+      dump K`,
+  },
   'cuckoo filters': {
     fill: 'cf.insert K items <e$>',
     calls: `

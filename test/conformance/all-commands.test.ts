@@ -29,6 +29,8 @@ const NOT_GENERATED = new Set([
   'pfdebug',
   // RANDOMKEY is nondeterministic, and XSETID rejects more input since Redis 7.2.
   ...['randomkey', 'xsetid'],
+  // They need the search module, which the reference servers lack (see test/search/suggestions.test.ts).
+  ...['ft.sugadd', 'ft.sugdel', 'ft.sugget', 'ft.suglen'],
   // Only for range-partitioned tables, which Redis does not have.
   'talus.range',
   // From Kvrocks and Pika (see test/commands/compat.test.ts).

@@ -11,6 +11,7 @@ import { cuckooCommands } from '../../src/commands/probabilistic/cuckoo-commands
 import { tdigestCommands } from '../../src/commands/probabilistic/tdigest-commands.js';
 import { topKCommands } from '../../src/commands/probabilistic/topk-commands.js';
 import { searchCommands } from '../../src/commands/search/search-commands.js';
+import { suggestionCommands } from '../../src/commands/search/suggestion-commands.js';
 import { sentinelCommand } from '../../src/commands/server/sentinel.js';
 import { streamDeleteCommands } from '../../src/commands/streams/delete.js';
 import { streamIdempotenceCommands } from '../../src/commands/streams/idempotence.js';
@@ -75,7 +76,9 @@ export const commandExceptions: ReadonlyMap<string, string> = new Map([
   ...[...bloomCommands, ...cuckooCommands, ...countMinCommands, ...topKCommands, ...tdigestCommands].map(
     ({ name }) => [name, 'of Redis 8'] as const,
   ),
-  ...searchCommands.map(({ name }) => [name, 'of Redis 8; see test/search/'] as const),
+  ...[...searchCommands, ...suggestionCommands].map(
+    ({ name }) => [name, 'of Redis 8; see test/search/'] as const,
+  ),
   ...jsonCommands.map(({ name }) => [name, 'of Redis 8; see documents.test.ts'] as const),
   ...['hotkeys', 'hotkeys|get', 'hotkeys|help', 'hotkeys|reset', 'hotkeys|start', 'hotkeys|stop'].map(
     (name) => [name, 'of Redis 8'] as const,

@@ -29,7 +29,7 @@ for (const scenario of scenarios) {
  * RedisBloom sends no events, and these have the command's name (test/cluster/module-values.long.ts). Scripts
  * send those of their calls.
  */
-const OTHER_GROUPS = ['bloom', 'cuckoo', 'cms', 'topk', 'tdigest', 'scripting', 'pubsub'];
+const OTHER_GROUPS = ['bloom', 'cuckoo', 'cms', 'topk', 'tdigest', 'suggestion', 'scripting', 'pubsub'];
 /** These need several databases. */
 const OTHER_COMMANDS = ['move', 'swapdb'];
 

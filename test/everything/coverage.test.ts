@@ -18,6 +18,8 @@ const EXCLUDED_COMMANDS = {
   'belong to the replication protocol of Redis': 'psync replconf sync',
   'are built on the queries and catalog changes that are covered, and are tested in test/search/query-tools.test.ts':
     'ft.del ft.dictadd ft.dictdel ft.dictdump ft.explain ft.explaincli ft.get ft.mget ft.profile ft.spellcheck ft.syndump ft.synupdate',
+  'store their rows as streams do, and are tested in test/cluster/module-values.long.ts':
+    'ft.sugadd ft.sugdel ft.sugget ft.suglen',
   'always return the same reply': 'swapdb',
   'depend on the access history, which is not replicated': 'object|freq object|idletime',
 };

@@ -174,6 +174,12 @@ const VALUES: Readonly<Record<ModuleKind, Value>> = {
     ],
     replies: { 'topk.list withcount': 'lamp 3', 'topk.count lamp': '3', 'topk.query lamp wick': '1 0' },
   },
+  trietype0: {
+    version: 1,
+    // The number of suggestions; then the text, score and payload of each.
+    fields: [...unsigned(1), string(Buffer.from('lamp\0')), ...doubles(2), string(Buffer.from('oil\0'))],
+    replies: { 'ft.sugget l withscores withpayloads': 'lamp 1 oil' },
+  },
   'TDIS-TYPE': {
     version: 0,
     // Compression, minimum, maximum; capacity, merged and unmerged centroids, merges; both weights; means;

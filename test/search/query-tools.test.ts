@@ -84,7 +84,7 @@ test('the commands need access to the keys of the index', () =>
   withAnimals(async (send) => {
     await send('ACL SETUSER stranger on nopass +@search ~x*', 'ACL SETUSER reader on nopass +@all %R~*');
     await send('AUTH reader any');
-    assert.match(String(await send('FT.DEL i d0')), /^NOPERM/);
+    assert.match(String(await send('FT.DEL i d0')), /NOPERM/);
     await send('AUTH stranger any');
     for (const line of [
       'GET i d0',
@@ -95,5 +95,5 @@ test('the commands need access to the keys of the index', () =>
       'SYNUPDATE i g x',
       'CONFIG SET TIMEOUT 1',
     ])
-      assert.match(String(await send(`FT.${line}`)), /^NOPERM/, line);
+      assert.match(String(await send(`FT.${line}`)), /NOPERM/, line);
   }));

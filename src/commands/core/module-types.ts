@@ -19,6 +19,8 @@ import { tdigestCommands } from '../probabilistic/tdigest-commands.js';
 import { tdigestType } from '../probabilistic/tdigest-serialization.js';
 import { topKCommands } from '../probabilistic/topk-commands.js';
 import { topKType } from '../probabilistic/topk-serialization.js';
+import { suggestionCommands } from '../search/suggestion-commands.js';
+import { suggestionType } from '../search/suggestion-storage.js';
 import type { CommandSpec } from './command-spec.js';
 import type { ModuleType } from './module-type.js';
 
@@ -29,4 +31,5 @@ export const moduleTypes: Readonly<Record<ModuleKind, ModuleType & { commands: r
   'TopK-TYPE': { ...topKType, commands: topKCommands },
   'TDIS-TYPE': { ...tdigestType, commands: tdigestCommands },
   'ReJSON-RL': { ...jsonType, commands: jsonCommands },
+  trietype0: { ...suggestionType, commands: suggestionCommands },
 };

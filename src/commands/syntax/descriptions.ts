@@ -214,6 +214,10 @@ ft.search: ${QUERY} [NOCONTENT] [WITHSCORES] [WITHPAYLOADS] [WITHSORTKEYS] [FILT
   [SUMMARIZE [FIELDS #count field...] [FRAGS #count] [LEN #words] [SEPARATOR separator]]
   [HIGHLIGHT [FIELDS #count field...] [TAGS open close]]
 ft.spellcheck: index query [DISTANCE #distance] [TERMS (INCLUDE | EXCLUDE) dictionary]... [DIALECT #dialect]
+ft.sugadd: @key string %score [INCR] [PAYLOAD payload]
+ft.sugdel: @key string
+ft.sugget: @key prefix [FUZZY] [WITHSCORES] [WITHPAYLOADS] [MAX #count]
+ft.suglen: @key
 ft.synupdate: index group term...
 ft.tagvals: index field
 

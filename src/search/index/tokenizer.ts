@@ -6,6 +6,7 @@
  * the next one. A query for several characters is a phrase of such bigrams.
  */
 
+import { lowerCase } from '../../util/letter-case.js';
 import { fromUtf8, isAscii, toUtf8 } from '../arguments.js';
 import type { IndexDefinition } from './definition.js';
 
@@ -13,8 +14,6 @@ const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
   `a an and are as at be but by for if in into is it no not of on or such that the their then there these they
   this to was will with`.split(/\s+/),
 );
-/** The Latin, Greek and Cyrillic letters whose case mapping is the same in every Unicode version that Node uses. */
-const FOLDED_LETTERS = /[A-Z\u00c0-\u052f\u1e00-\u1eff]/g;
 const IS_WORD_BYTE = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number(/[\w\x80-\xff]/.test(String.fromCharCode(byte))),
 );
@@ -33,7 +32,7 @@ export function foldCase(bytes: string): string {
   const text = toUtf8(bytes);
   // Bytes that are not valid UTF-8 would not survive the conversion.
   if (text.includes('\ufffd')) return bytes.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
-  return fromUtf8(text.replace(FOLDED_LETTERS, (letter) => letter.toLowerCase()));
+  return fromUtf8(lowerCase(text));
 }
 
 /** Finds the runs of letters, digits, underscores, non-ASCII bytes and characters that a backslash escapes. */

@@ -131,6 +131,8 @@ cf.reserve new 50 <|bucketsize 4|maxiterations 4|expansion 4>
 cms.initbydim c 5 5 ; cms.incrby c a 1 ; cms.merge c 1 c <|weights 2>
 tdigest.create new <|compression 50>
 tdigest.create a ; tdigest.create b ; tdigest.add b 1 ; tdigest.merge b 1 a <|compression 50|override>
+ft.sugadd k fox 1 ; ft.sugadd k fox 2 <|incr|payload p>
+ft.sugadd k fox 1 ; ft.sugadd k fog 1 ; ft.sugadd k fig 1 ; ft.sugget k fo <|fuzzy|withscores|withpayloads|max 1>
 topk.reserve k 2 ; topk.add k a ; topk.list k <|withcount>
 
 copy s t <|replace>
