@@ -72,13 +72,13 @@ ft.spellcheck i w'fax' <|dialect 2>
 ft.config <get timeout|set timeout 5>
 ft.dropindex i <|dd> ; dbsize
 ft.drop i <|keepdocs> ; dbsize
-ft.search,ft.aggregate i runs <|verbatim> <|language german>
+ft.search,ft.aggregate i runs <|verbatim> <|language russian>
 ft.search,ft.aggregate i 'fox the' <|nostopwords>
 ft.search,ft.aggregate i 'red fox' <|inorder>
 ft.search,ft.aggregate i 'running fox' <|slop 0>
 ft.search,ft.aggregate i '@t:fox apple' <|dialect 2>
 ft.search,ft.aggregate i $w <params 2 w fox|params 2 w apple> dialect 2
-?ft.search i fox <|scorer tfidf|language klingon>
+?ft.search i fox withscores <|scorer tfidf|language klingon>
 ?ft.aggregate i fox addscores <|scorer tfidf>
 ?ft.search i fox=>{$phonetic:<false|true>}
 ?ft.search i fox=>{<$weight:1|$yield_distance_as:d|$inorder:maybe>}
