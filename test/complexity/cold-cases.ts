@@ -98,6 +98,7 @@ const ADDITIONS: Readonly<Record<string, { readonly fill?: string; readonly call
   },
   digests: { calls: 'tdigest.info K\ntdigest.min K\ntdigest.max K\ntdigest.reset K\n! tdigest.create K' },
   places: { calls: '' },
+  suggestions: { calls: '' },
 };
 
 /** Commands in a pipeline restart one by one, so a long pipeline adds nothing to the case of a single command. */
