@@ -25,7 +25,7 @@ const REFERENCES = '[KEEPREF | DELREF | ACKED]';
 const TRIM = "(MAXLEN | MINID) ['=' | '~'] threshold [LIMIT #count]";
 const IDS = '(IDS #numids id...)';
 const SCHEMA_FIELDS = `(identifier [AS name]
-  (TEXT [NOSTEM] [WEIGHT %weight] | TAG [SEPARATOR separator] [CASESENSITIVE] | NUMERIC | GEO |
+  (TEXT [NOSTEM] [WEIGHT %weight] | TAG [SEPARATOR separator] [CASESENSITIVE] | NUMERIC | GEO | GEOSHAPE FLAT |
   VECTOR (FLAT | HNSW) #count (parameter value)...)
   [WITHSUFFIXTRIE] [INDEXEMPTY] [INDEXMISSING] [SORTABLE [UNF]] [NOINDEX])...`;
 const QUERY = `index query [VERBATIM] [NOSTOPWORDS] [SLOP #slop] [INORDER] [LANGUAGE language] [SCORER scorer]
@@ -195,6 +195,7 @@ ft.aliasadd ft.aliasupdate: alias index
 ft.aliasdel: alias
 ft.alter: index [SKIPINITIALSCAN] SCHEMA ADD ${SCHEMA_FIELDS}
 ft.create: index [ON (HASH | JSON)] [PREFIX #count prefix...] [LANGUAGE language] [SCORE %score] [MAXTEXTFIELDS]
+  [FILTER expression] [LANGUAGE_FIELD field] [SCORE_FIELD field] [PAYLOAD_FIELD field]
   [NOOFFSETS] [NOHL] [NOFIELDS] [NOFREQS] [STOPWORDS #count [word...]] [SKIPINITIALSCAN] SCHEMA ${SCHEMA_FIELDS}
 ft.cursor: (READ index #cursor [COUNT #count] | DEL index #cursor)
 ft.drop: index [KEEPDOCS]

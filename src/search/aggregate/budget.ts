@@ -12,6 +12,9 @@ const VALUE_BYTES_MAX = 256 * 1024 * 1024;
 /** The clock is read once per this many bytes of work. */
 const BYTES_PER_CHECK = 16 * 1024;
 
+/** What an expression needs in order to limit its cost. */
+export type Meter = Pick<Budget, 'work' | 'checkRoom'>;
+
 export class Budget {
   /** True if the caller should await `pause`. */
   shouldPause = false;

@@ -3,7 +3,7 @@ import { CommandError } from '../../commands/core/command-spec.js';
 import { quote } from '../arguments.js';
 import type { QueryText } from '../messages.js';
 import { removeEscapes, Scanner } from '../query/scanner.js';
-import type { Budget } from './budget.js';
+import type { Meter } from './budget.js';
 import { FUNCTIONS } from './functions.js';
 import { compareValues, isTrue, numberOf, type Row, sizeOf, type Value } from './values.js';
 
@@ -11,7 +11,7 @@ const EXPRESSION_BYTES_MAX = 64 * 1024;
 const DEPTH_MAX = 100;
 const OPERANDS_MAX = 1000;
 
-type Evaluate = (row: Row, budget: Budget) => Value;
+type Evaluate = (row: Row, budget: Meter) => Value;
 type Operator = (left: Evaluate, right: Evaluate) => Evaluate;
 
 export interface Expression {

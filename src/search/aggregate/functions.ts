@@ -5,7 +5,7 @@ import { distanceM, type GeoPoint } from '../../commands/geo/sphere.js';
 import { fromUtf8, toUtf8 } from '../arguments.js';
 import { parsePoint } from '../index/field-values.js';
 import { foldCase } from '../index/tokenizer.js';
-import type { Budget } from './budget.js';
+import type { Meter } from './budget.js';
 import {
   type CalendarTime,
   calendarTimeOf,
@@ -22,7 +22,7 @@ const SPLIT_PARTS_MAX = 1024;
 export type ExpressionFunction = readonly [
   argumentsMin: number,
   argumentsMax: number,
-  call: (args: readonly Value[], budget: Budget) => Value,
+  call: (args: readonly Value[], budget: Meter) => Value,
 ];
 
 function requireString(name: string, value: Value | undefined): string {
@@ -51,9 +51,9 @@ function ofTime(compute: (time: CalendarTime) => number): ExpressionFunction {
 function ofStrings(
   name: string,
   count: number,
-  compute: (first: string, second: string, budget: Budget) => Value,
+  compute: (first: string, second: string, budget: Meter) => Value,
 ): ExpressionFunction {
-  const call = (args: readonly Value[], budget: Budget): Value =>
+  const call = (args: readonly Value[], budget: Meter): Value =>
     args.includes(null)
       ? null
       : compute(requireString(name, args[0]), requireString(name, args.at(-1)), budget);
@@ -66,7 +66,7 @@ function upperCase(bytes: string): string {
   return bytes.replace(/[a-z]+/g, (letters) => letters.toUpperCase());
 }
 
-function countOccurrences(text: string, part: string, budget: Budget): number {
+function countOccurrences(text: string, part: string, budget: Meter): number {
   if (part === '') return text.length + 1;
   let count = 0;
   for (let at = text.indexOf(part); at >= 0; at = text.indexOf(part, at + 1), count++)
@@ -84,7 +84,7 @@ function substring([value, offset, length]: readonly Value[]): Value {
   return from < 0 ? '' : text.slice(from, length <= -1 ? length : from + Math.trunc(length));
 }
 
-function format([template, ...values]: readonly Value[], budget: Budget): Value {
+function format([template, ...values]: readonly Value[], budget: Meter): Value {
   let [next, length] = [0, 0];
   return requireString('format', template).replace(/%(.?)/gs, (_, letter: string) => {
     if (letter === '%') return '%';

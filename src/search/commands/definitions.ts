@@ -3,13 +3,14 @@
 import { CommandError } from '../../commands/core/command-spec.js';
 import { latin1, OK, type Reply } from '../../resp/reply.js';
 import { fromLatin1, toArgs } from '../../util/bytes.js';
+import { compileExpression } from '../aggregate/expression.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator } from '../coordinator.js';
 import { type Catalog, findIndex } from '../index/catalog.js';
 import type { IndexDefinition } from '../index/definition.js';
 import { DEFAULT_TIMEOUT_MS } from '../messages.js';
 import { waitForBackfill } from './backfill-wait.js';
-import { parseCreate, parseFields } from './schema.js';
+import { type NewIndex, parseCreate, parseFields } from './schema.js';
 
 /** Every slot keeps the catalog in memory, and rewrites it with each step of a backfill. */
 const CATALOG_BYTES_MAX = 512 * 1024;
@@ -18,6 +19,7 @@ const DELETIONS_PER_BATCH = 128;
 export async function create(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
   const index = parseCreate(input);
   coordinator.checkAccess(index, 'read');
+  checkFeatures(coordinator, index);
   if (index.partial !== undefined) coordinator.table.requireOption('SKIPINITIALSCAN');
   await coordinator.changeCatalog((catalog) => {
     if (findIndex(catalog, index.name) !== undefined) throw new CommandError('Index already exists');
@@ -41,6 +43,7 @@ export async function alter(coordinator: Coordinator, input: ArgumentReader): Pr
     const { length } = index.fields;
     const { partial = { scannedFields: length, completeFields: length }, ...rest } = index;
     const altered = { ...rest, fields: parseFields(input, index), ...(skipsScan && { partial }) };
+    checkFeatures(coordinator, altered);
     return checkSize({
       ...catalog,
       indexes: catalog.indexes.map((other) => (other === index ? altered : other)),
@@ -48,6 +51,12 @@ export async function alter(coordinator: Coordinator, input: ArgumentReader): Pr
   });
   await waitForBackfill(coordinator, name);
   return OK;
+}
+
+function checkFeatures({ table }: Coordinator, { rules, fields }: NewIndex): void {
+  if (fields.some(({ type }) => type === 'GEOSHAPE')) table.requireOption('GEOSHAPE');
+  if (rules !== undefined) table.requireOption('FILTER, LANGUAGE_FIELD, SCORE_FIELD or PAYLOAD_FIELD');
+  if (rules?.filter !== undefined) compileExpression(rules.filter, []);
 }
 
 export function checkSize(catalog: Catalog): Catalog {

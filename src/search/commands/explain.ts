@@ -114,6 +114,8 @@ function outlineOf(index: IndexDefinition, node: QueryNode): Outline {
       return {
         title: `GEO ${field}:{${fixed(node.longitude)},${fixed(node.latitude)} --> ${fixed(node.radiusM)} m}`,
       };
+    case 'shape':
+      return { title: `GEOSHAPE {@${field} ${node.relation}}` };
     case 'vectorRange':
       return { title: `VECTOR {vectors within ${node.radius} in @${field}}` };
   }

@@ -1,9 +1,11 @@
 /** FT.INFO. Some clients read the reply by position, so its fields are in the order that Redis uses. */
+
 import { array, either, integer, latin1, map, type Reply } from '../../resp/reply.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator } from '../coordinator.js';
 import { FIELD_FLAGS, type Field, type IndexDefinition } from '../index/definition.js';
 import type { SlotInfo } from '../messages.js';
+import { RULE_OPTIONS } from './schema.js';
 
 type Entries = readonly (readonly [name: string, value: Reply])[];
 
@@ -62,12 +64,16 @@ export async function info(coordinator: Coordinator, input: ArgumentReader): Pro
   ]);
 }
 
-function definitionReply({ keyType, prefixes, language, score }: IndexDefinition): Reply {
+function definitionReply({ keyType, prefixes, language, score, rules = {} }: IndexDefinition): Reply {
   return namedMap([
     ['key_type', latin1(keyType)],
     ['prefixes', texts(prefixes)],
     ...(language === 'english' ? [] : [['default_language', latin1(language)] as const]),
     ['default_score', decimal(score)],
+    ...RULE_OPTIONS.flatMap(
+      ([keyword, rule]): Entries =>
+        rules[rule] === undefined ? [] : [[keyword.toLowerCase(), latin1(rules[rule])]],
+    ),
   ]);
 }
 
@@ -86,6 +92,7 @@ function fieldReply(field: Field): Reply {
 function parametersOf(field: Field): Entries {
   if (field.type === 'TAG') return [['SEPARATOR', latin1(field.separator)]];
   if (field.type === 'TEXT') return [['WEIGHT', decimal(field.weight)]];
+  if (field.type === 'GEOSHAPE') return [['coord_system', latin1('FLAT')]];
   if (field.type !== 'VECTOR') return [];
   const graph: Entries = [
     ['M', integer(Math.floor(field.tuning.M ?? 16))],

@@ -7,6 +7,7 @@ import {
   type Field,
   type FieldFlag,
   type IndexDefinition,
+  LANGUAGES,
   METRICS,
   type VectorField,
 } from '../index/definition.js';
@@ -16,12 +17,13 @@ import { foldCase } from '../index/tokenizer.js';
 const FIELDS_MAX = 1024;
 const DIMENSIONS_MAX = 32_768;
 const FLAG_OPTIONS = ['MAXTEXTFIELDS', 'NOOFFSETS', 'NOHL', 'NOFIELDS', 'NOFREQS', 'SKIPINITIALSCAN'];
-const UNSUPPORTED_OPTIONS = ['FILTER', 'LANGUAGE_FIELD', 'SCORE_FIELD', 'PAYLOAD_FIELD', 'TEMPORARY'];
+export const RULE_OPTIONS = [
+  ['FILTER', 'filter'],
+  ['LANGUAGE_FIELD', 'languageField'],
+  ['SCORE_FIELD', 'scoreField'],
+  ['PAYLOAD_FIELD', 'payloadField'],
+] as const;
 const TUNING_PARAMETERS = ['INITIAL_CAP', 'BLOCK_SIZE', 'M', 'EF_CONSTRUCTION', 'EF_RUNTIME', 'EPSILON'];
-const LANGUAGES =
-  `arabic armenian basque catalan chinese danish dutch english finnish french german greek hindi hungarian
-  indonesian irish italian lithuanian malay nepali norwegian portuguese romanian russian serbian spanish swedish tagalog
-  tamil turkish yiddish`.split(/\s+/);
 
 export type NewIndex = Omit<IndexDefinition, 'id'>;
 
@@ -51,13 +53,16 @@ export function parseCreate(input: ArgumentReader): NewIndex {
     index = { ...index, ...parseOption(input, index) };
   }
   const fields = parseFields(input, index);
+  if (index.rules !== undefined) index = { ...index, rules: { ...index.rules, fieldCount: fields.length } };
   if (!index.options.includes('SKIPINITIALSCAN')) return { ...index, fields };
   return { ...index, fields, partial: { scannedFields: 0, completeFields: fields.length } };
 }
 
-function parseOption(input: ArgumentReader, { options }: NewIndex): Partial<NewIndex> {
+function parseOption(input: ArgumentReader, { options, rules }: NewIndex): Partial<NewIndex> {
   const option = input.peek()!;
-  if (UNSUPPORTED_OPTIONS.includes(option)) throw unsupported(`the ${option} option of FT.CREATE`);
+  const rule = RULE_OPTIONS.find(([keyword]) => input.accept(keyword))?.[1];
+  if (rule !== undefined) return { rules: { ...rules, [rule]: input.text(option) } };
+  if (option === 'TEMPORARY') throw unsupported(`the ${option} option of FT.CREATE`);
   if (FLAG_OPTIONS.includes(option)) return { options: [...new Set([...options, input.keyword(option)])] };
   if (input.accept('ON')) {
     const keyType = input.keyword('ON');
@@ -127,7 +132,8 @@ function parseType(input: ArgumentReader, base: FieldBase, keyType: NewIndex['ke
     case 'VECTOR':
       return parseVector(input, base);
     case 'GEOSHAPE':
-      throw unsupported('the GEOSHAPE field type');
+      if (input.accept('FLAT')) return { ...base, type };
+      throw unsupported('a GEOSHAPE field without FLAT');
     default:
       throw new CommandError(`Invalid field type for field \`${quote(base.name)}\``);
   }

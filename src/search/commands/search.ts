@@ -63,8 +63,15 @@ async function withMarkup(
   result: MergedResult,
 ): Promise<MergedResult> {
   const { index, query } = result;
-  const highlighter = new Highlighter(index, query.root, request, new Budget(table.env, remainingMs, memory));
-  const { load } = planQuery(request, index);
+  // With LANGUAGE_FIELD, the documents whose stems match are in the language of the query.
+  const language = (index.rules?.languageField && request.query.language) || index.language;
+  const highlighter = new Highlighter(
+    { ...index, language },
+    query.root,
+    request,
+    new Budget(table.env, remainingMs, memory),
+  );
+  const load = planQuery(request, index).load.slice(0, request.returned?.length ?? 0);
   const hits: Hit[] = [];
   for (const hit of result.hits) hits.push(await highlighter.apply(hit, load));
   return { ...result, hits };
@@ -130,6 +137,7 @@ export function planQuery(
   const isScored = count > 0 && (sortBy === undefined || flags.has('WITHSCORES'));
 
   const hasContent = !flags.has('NOCONTENT');
+  const load = hasContent ? (returned ?? []).map(([name]) => findField(index, name)?.identifier ?? name) : [];
   return {
     ...query,
     sortBy,
@@ -137,18 +145,22 @@ export function planQuery(
     limit: count === 0 ? 0 : offset + count,
     isScored,
     loadsAll: hasContent && returned === undefined,
-    load: hasContent ? (returned ?? []).map(([name]) => findField(index, name)?.identifier ?? name) : [],
+    load: flags.has('WITHPAYLOADS') ? load.concat(index.rules?.payloadField ?? []) : load,
   };
 }
 
 /** Returns the pairs of name and value that the reply shows for a hit. Redis lists computed values first. */
-function contentOf({ returned, sortBy }: SearchRequest, hit: Hit): readonly (readonly [string, Reply])[] {
+function contentOf(
+  { returned, sortBy }: SearchRequest,
+  { rules }: IndexDefinition,
+  hit: Hit,
+): readonly (readonly [string, Reply])[] {
   const distances = new Map(hit.distances?.map(([name, distance]) => [name, formatNumber(distance)]));
   const values = new Map<string, string>();
   if (returned === undefined) {
     for (const [name, text] of distances) values.set(name, text);
     if (hit.sortValue !== undefined) values.set(sortBy!.name, hit.sortValue);
-    for (const [name, text] of hit.content ?? []) values.set(name, text);
+    for (const [name, text] of hit.content ?? []) if (name !== rules?.payloadField) values.set(name, text);
   }
   for (const [name, alias = name] of returned ?? [])
     if (distances.has(name)) values.set(alias, distances.get(name)!);
@@ -157,6 +169,11 @@ function contentOf({ returned, sortBy }: SearchRequest, hit: Hit): readonly (rea
     if (typeof text === 'string' && !distances.has(name)) values.set(alias, text);
   });
   return Array.from(values, ([name, text]) => [name, latin1(text)]);
+}
+
+function payloadOf({ rules }: IndexDefinition, { loaded }: Hit): Reply {
+  const payload = rules?.payloadField === undefined ? null : loaded!.at(-1)!;
+  return payload === null ? NULL : latin1(payload);
 }
 
 function sortKeyOf({ sortBy }: SearchRequest, index: IndexDefinition, { sortValue, distances }: Hit): Reply {
@@ -172,9 +189,9 @@ function searchReply(request: SearchRequest, { index, total, hits }: MergedResul
   const results = hits.map((hit) => {
     const entries: [string, Reply][] = [['id', latin1(hit.key)]];
     if (flags.has('WITHSCORES')) entries.push(['score', double(hit.score)]);
-    if (flags.has('WITHPAYLOADS')) entries.push(['payload', NULL]);
+    if (flags.has('WITHPAYLOADS')) entries.push(['payload', payloadOf(index, hit)]);
     if (flags.has('WITHSORTKEYS')) entries.push(['sortkey', sortKeyOf(request, index, hit)]);
-    if (!flags.has('NOCONTENT')) entries.push(['extra_attributes', namedMap(contentOf(request, hit))]);
+    if (!flags.has('NOCONTENT')) entries.push(['extra_attributes', namedMap(contentOf(request, index, hit))]);
     pushAll(
       flat,
       entries.map(([, value]) => value),

@@ -12,8 +12,11 @@ import {
   type NumericNode,
   type Pattern,
   type QueryNode,
+  type ShapeNode,
   type WordNode,
 } from '../query/syntax.js';
+import { RELATIONS } from '../shapes/relations.js';
+import { parseShape } from '../shapes/wkt.js';
 import type { DocSet } from '../storage/doc-set.js';
 import { Dictionary, END, type ListReader, openList } from '../storage/list-reader.js';
 import type { SectionKind } from '../storage/run.js';
@@ -61,23 +64,33 @@ export async function planMatches(
   const scorer: Scorer | undefined = scorerName && SCORERS[scorerName];
   const planner = new Planner(snapshot, scorer);
   const matches: Matches[] = [];
+  // As in Redis, the TFIDF scorers count `*` as one occurrence of a word.
+  const scoresWildcard = root.kind === 'all' && scorer?.norm !== undefined;
   for (const [at, iterator] of (await planner.plan(root)).entries()) {
     const segment = segments[at]!;
     const lengths =
       scorer?.norm === undefined ? undefined : await Column.open(task, segment, 'text', 'lengths');
+    const scores =
+      scorer && segment.has('text/scores') ? await Column.open(task, segment, 'text', 'scores') : undefined;
     const score = (): number => {
       if (scorer === undefined) return 0;
-      let sum = iterator.score();
+      let sum = scoresWildcard ? 1 : iterator.score();
       const norms = lengths?.find(iterator.doc)?.payload();
       for (let skipped = 0; norms !== undefined && skipped < scorer.norm!; skipped++) norms.varint();
       sum /= norms?.varint() || 1;
       if (scorer.prefersCloseWords && iterator instanceof IntersectionIterator)
         sum /= spreadOf(iterator.positionLists());
-      const result = scorer.finish?.(sum, index.score) ?? sum * index.score;
+      const documentScore = scores?.find(iterator.doc)?.double() ?? index.score;
+      const result = scorer.finish?.(sum, documentScore) ?? sum * documentScore;
       // Extreme weights can overflow, and JSON cannot carry the result.
       return Number.isFinite(result) ? result : Number.MAX_VALUE;
     };
-    matches.push({ segment, iterator, score, isUniform: scorer === undefined || !planner.hasWords });
+    matches.push({
+      segment,
+      iterator,
+      score,
+      isUniform: scorer === undefined || !(planner.hasWords || scoresWildcard || scores !== undefined),
+    });
   }
   return matches;
 }
@@ -126,6 +139,8 @@ class Planner {
         return this.each((segment, at) => this.numeric(segment, node, candidates?.[at] ?? END));
       case 'geo':
         return this.each((segment) => this.geo(segment, node));
+      case 'shape':
+        return this.each((segment) => this.shapes(segment, node));
       case 'vectorRange':
         return findInRange(snapshot, node);
     }
@@ -298,6 +313,15 @@ class Planner {
           longitude: decodeNumber(term.slice(term.length / 2)),
         }) <= node.radiusM,
     );
+  }
+
+  private shapes(segment: Segment, { field, relation, shape }: ShapeNode): Promise<DocIterator> {
+    const vertices = sumOf(shape, (ring) => ring.length);
+    return this.lists(segment, field, 'shapes', (list) => {
+      const text = list.text();
+      this.task.spend(text.length * vertices);
+      return RELATIONS[relation](parseShape(text)!, shape);
+    });
   }
 
   private async ranges(

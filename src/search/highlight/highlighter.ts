@@ -24,13 +24,13 @@ export class Highlighter {
     );
   }
 
-  /** `identifiers` are those of `hit.loaded`. */
+  /** `identifiers` are those of `hit.loaded`, except for a payload at its end. */
   async apply(hit: Hit, identifiers: readonly string[]): Promise<Hit> {
     const content: [string, string][] = [];
     const loaded: (string | null)[] = [];
     for (const [name, text] of hit.content ?? []) content.push([name, await this.rewrite(name, text)]);
     for (const text of hit.loaded ?? [])
-      loaded.push(text && (await this.rewrite(identifiers[loaded.length]!, text)));
+      loaded.push(text && (await this.rewrite(identifiers[loaded.length] ?? '', text)));
     return { ...hit, content, loaded };
   }
 

@@ -12,6 +12,7 @@ export interface IndexDefinition {
 
   readonly language: string;
   readonly score: number;
+  readonly rules?: DocumentRules;
   /** Absent if the index uses the default stop words. */
   readonly stopWords?: readonly string[];
   /** The options without a value, which FT.INFO reports. They do not affect the postings. */
@@ -29,9 +30,24 @@ export interface IndexDefinition {
   };
 }
 
+/** The options that depend on the content of each document. The fields are hash fields or JSONPaths. */
+export interface DocumentRules {
+  readonly filter?: string;
+  /** The filter sees only this many fields of the schema, so that FT.ALTER cannot change its meaning. */
+  readonly fieldCount?: number;
+  readonly languageField?: string;
+  readonly scoreField?: string;
+  readonly payloadField?: string;
+}
+
+export const LANGUAGES =
+  `arabic armenian basque catalan chinese danish dutch english finnish french german greek hindi hungarian
+  indonesian irish italian lithuanian malay nepali norwegian portuguese romanian russian serbian spanish swedish tagalog
+  tamil turkish yiddish`.split(/\s+/);
+
 export type WordLists = readonly (readonly [name: string, words: readonly string[]])[];
 
-export type Field = TagField | TextField | NumericField | GeoField | VectorField;
+export type Field = TagField | TextField | NumericField | GeoField | ShapeField | VectorField;
 
 interface FieldBase {
   /** The name of the hash field, or a JSONPath. */
@@ -70,6 +86,10 @@ export interface NumericField extends FieldBase {
 
 export interface GeoField extends FieldBase {
   readonly type: 'GEO';
+}
+
+export interface ShapeField extends FieldBase {
+  readonly type: 'GEOSHAPE';
 }
 
 export const ELEMENT_TYPES = ['FLOAT32', 'FLOAT64', 'FLOAT16', 'BFLOAT16', 'INT8', 'UINT8'] as const;

@@ -80,7 +80,7 @@ class PostingBuilder {
       if (field.type === 'TAG') this.addTags(field, number, value);
       else if (field.type === 'NUMERIC') this.addNumber(number, value);
       else if (field.type === 'GEO') this.addPoint(number, value);
-      else this.addText(field, number, value, at === 0 ? 0 : VALUE_GAP);
+      else if (field.type === 'TEXT') this.addText(field, number, value, at === 0 ? 0 : VALUE_GAP);
     });
   }
 

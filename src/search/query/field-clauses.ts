@@ -1,10 +1,12 @@
-/** Parses what follows the name of a TAG, NUMERIC, GEO or VECTOR field in a query. */
+/** Parses what follows the name of a TAG, NUMERIC, GEO, GEOSHAPE or VECTOR field in a query. */
 
 import { CommandError } from '../../commands/core/command-spec.js';
 import { quote } from '../arguments.js';
 import type { TagField, VectorField } from '../index/definition.js';
 import { normalizeTag } from '../index/field-values.js';
 import { vectorBytes } from '../index/vectors.js';
+import { RELATIONS, type Relation } from '../shapes/relations.js';
+import { parseShape, type Shape, VERTICES_MAX } from '../shapes/wkt.js';
 import { removeEscapes, type Scanner, toNumber } from './scanner.js';
 import type { Bound, Pattern, QueryNode } from './syntax.js';
 
@@ -103,6 +105,22 @@ export function parseGeoRadius(scanner: Scanner, field: number): QueryNode {
     throw new CommandError('Invalid GeoFilter lat/lon');
   if (radius <= 0) throw new CommandError('Invalid GeoFilter radius');
   return { kind: 'geo', field, longitude, latitude, radiusM: radius * metersPerUnit };
+}
+
+/** Parses `[relation $shape]`. `parsed` has the query's shapes so far, because many clauses can name one parameter. */
+export function parseShapeRelation(scanner: Scanner, field: number, parsed: Map<string, Shape>): QueryNode {
+  scanner.expect('[');
+  const relation = (Object.keys(RELATIONS) as Relation[]).find((name) => scanner.acceptKeyword(name));
+  if (relation === undefined) throw scanner.syntaxError();
+  const text = scanner.param();
+  const shape = parsed.get(text) ?? parseShape(text);
+  scanner.expect(']');
+  if (shape === undefined)
+    throw new CommandError(
+      `Invalid shape: expected a POINT, or a POLYGON with at most ${VERTICES_MAX} vertices`,
+    );
+  parsed.set(text, shape);
+  return { kind: 'shape', field, relation, shape };
 }
 
 /** Parses `[VECTOR_RANGE radius $blob]`. */

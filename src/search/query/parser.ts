@@ -12,6 +12,7 @@ import { truncateTerm } from '../index/field-values.js';
 import { stemOf } from '../index/stemming.js';
 import { foldCase, hasUnspacedText, isStopWord, piecesOf, splitWords } from '../index/tokenizer.js';
 import type { QueryText } from '../messages.js';
+import type { Shape } from '../shapes/wkt.js';
 import {
   affixPattern,
   booleanAttribute,
@@ -20,6 +21,7 @@ import {
   parseComparison,
   parseGeoRadius,
   parseNumericRange,
+  parseShapeRelation,
   parseTags,
   parseVectorRange,
 } from './field-clauses.js';
@@ -64,6 +66,7 @@ class Parser {
   private readonly scanner: Scanner;
   private readonly distanceNames: string[] = [];
   private readonly inFields: Scope;
+  private readonly shapes = new Map<string, Shape>();
   private hasRanges = false;
   private depth = 0;
   private operands = 0;
@@ -286,6 +289,9 @@ class Parser {
         `Syntax error at offset ${scanner.at}: ${quote(field.name)} is a ${field.type} field`,
       );
     if (field.type === 'TAG') return parseTags(scanner, field, number);
+    if (field.type === 'GEOSHAPE' && this.options.isLegacy)
+      throw new CommandError('ERR GEOSHAPE queries are not available until the index is rebuilt');
+    if (field.type === 'GEOSHAPE') return parseShapeRelation(scanner, number, this.shapes);
     this.hasRanges ||= field.type === 'VECTOR';
     if (field.type === 'VECTOR') return parseVectorRange(scanner, field, number);
     return field.type === 'GEO' ? parseGeoRadius(scanner, number) : parseNumericRange(scanner, number);

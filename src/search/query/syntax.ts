@@ -1,5 +1,8 @@
 /** The syntax tree of a query. Fields are identified by their number in the index. */
 
+import type { Relation } from '../shapes/relations.js';
+import type { Shape } from '../shapes/wkt.js';
+
 export interface Query {
   readonly root: QueryNode;
   /** If set, only the nearest of the documents that match `root` are results. */
@@ -34,6 +37,7 @@ export type QueryNode =
   | { readonly kind: 'tag'; readonly field: number; readonly patterns: readonly Pattern[] }
   | NumericNode
   | GeoNode
+  | ShapeNode
   | { readonly kind: 'missing'; readonly field: number }
   | ({ readonly kind: 'vectorRange'; readonly radius: number } & VectorProbe);
 
@@ -72,6 +76,13 @@ export interface GeoNode {
   readonly longitude: number;
   readonly latitude: number;
   readonly radiusM: number;
+}
+
+export interface ShapeNode {
+  readonly kind: 'shape';
+  readonly field: number;
+  readonly relation: Relation;
+  readonly shape: Shape;
 }
 
 /** A pattern for words or tags. A `wildcard` may contain `*` and `?`. */

@@ -20,6 +20,8 @@ export type SectionKind =
   | 'lengths'
   | 'missing'
   | 'values'
+  | 'scores'
+  | 'shapes'
   | 'irregular'
   | 'order'
   | 'origin'

@@ -2,7 +2,7 @@
  * The part of a document that an index uses, while it waits to be indexed. It waits long enough to reach V8's old
  * generation, so it is packed into one string, in which a number takes four characters:
  *
- *   content = number of fields | end of each field | fields
+ *   content = number of fields | end of each field | fields | overrides as JSON, if the index has rules
  *   field   = for JSON, the value that replies show | values; each is its length plus one and its text, or 0
  */
 
@@ -11,6 +11,8 @@ import { parseNumber } from '../arguments.js';
 import type { Field, IndexDefinition } from '../index/definition.js';
 import type { Document } from '../index/document.js';
 import { hasColumn, parsePoint } from '../index/field-values.js';
+import { parseShape } from '../shapes/wkt.js';
+import { type Overrides, overridesOf, passesFilter } from './document-rules.js';
 
 /** The approximate cost of a change in addition to its text. */
 const CHANGE_BYTES = 160;
@@ -31,12 +33,16 @@ export interface Change {
   readonly fields: readonly number[] | 'all' | 'new';
 }
 
-/** The fields after the first `fieldCount` are left out of the index. */
+/** The fields after the first `fieldCount` are left out of the index. Returns undefined if the filter rejects the document. */
 export function contentOf(
-  { keyType, fields }: IndexDefinition,
+  index: IndexDefinition,
+  key: string,
   document: Document,
-  fieldCount = fields.length,
-): Content {
+  fieldCount = index.fields.length,
+): Content | undefined {
+  if (!passesFilter(index, key, document)) return undefined;
+  const { keyType, fields } = index;
+  const overrides = overridesOf(index, document);
   const all: (readonly (string | undefined)[])[] = [];
   const values = document.values();
   let bytes = 0;
@@ -57,6 +63,7 @@ export function contentOf(
   }
   for (const texts of all)
     for (const text of texts) out.u32(text === undefined ? 0 : text.length + 1).rawLatin1(text ?? '');
+  if (overrides !== undefined) out.rawLatin1(JSON.stringify(overrides));
   return toLatin1(out.take());
 }
 
@@ -67,6 +74,7 @@ function packedBytes(texts: readonly (string | undefined)[]): number {
 }
 
 function areValid({ type, flags }: Field, texts: readonly string[]): boolean {
+  if (type === 'GEOSHAPE') return texts.length < 2 && texts.every((text) => parseShape(text) !== undefined);
   if ((type !== 'NUMERIC' && type !== 'GEO') || flags.includes('NOINDEX')) return true;
   return texts.every((text) => (type === 'GEO' ? parsePoint(text) : parseNumber(text)) !== undefined);
 }
@@ -87,6 +95,14 @@ function startOf(content: Content, field: number): number {
 function textAt(content: Content, at: number): string | undefined {
   const length = numberAt(content, at) - 1;
   return length < 0 ? undefined : content.slice(at + NUMBER_BYTES, at + NUMBER_BYTES + length);
+}
+
+function packedOverrides(content: Content): string {
+  return content.slice(startOf(content, numberAt(content, 0)));
+}
+
+export function overridesIn({ rules }: IndexDefinition, content: Content): Overrides | undefined {
+  return rules && (JSON.parse(packedOverrides(content)) as Overrides);
 }
 
 export function hasField(content: Content, field: number): boolean {
@@ -119,7 +135,8 @@ export function changedFields(
   after: Content,
 ): Change['fields'] {
   if (before === undefined) return 'new';
-  if (before === INVALID || after === INVALID) return 'all';
+  if (before === INVALID || after === INVALID || packedOverrides(before) !== packedOverrides(after))
+    return 'all';
   const packed = (content: Content, field: number): string =>
     content.slice(startOf(content, field), startOf(content, field + 1));
   const changed = [...fields.keys()].filter((field) => packed(before, field) !== packed(after, field));

@@ -19,10 +19,10 @@ export class PendingChanges {
   /** Returns undefined if the write does not concern the index. May throw `PageFault`. */
   describe(key: string, before: Document | undefined, after: Document | undefined): Change | undefined {
     const { index } = this;
-    const content = after && contentOf(index, after);
+    const content = after && contentOf(index, key, after);
     if (content === undefined || this.unread.has(key) || !hasCompleteDocuments(index))
       return { content, fields: 'all' };
-    const fields = changedFields(index, before && contentOf(index, before), content);
+    const fields = changedFields(index, before && contentOf(index, key, before), content);
     // With SKIPINITIALSCAN, any write adds the key to the index.
     return fields.length === 0 && index.partial === undefined ? undefined : { content, fields };
   }
@@ -44,7 +44,7 @@ export class PendingChanges {
       0,
       (view) => {
         const contents = readFromView(this.index, view, keys, (document, key) =>
-          contentOf(this.index, document, this.unread.get(key)),
+          contentOf(this.index, key, document, this.unread.get(key)),
         );
         for (const key of keys) this.add(key, { content: contents.get(key), fields: 'all' });
       },

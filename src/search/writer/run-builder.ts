@@ -16,7 +16,15 @@ import {
 import type { Run, SectionName, Unit } from '../storage/run.js';
 import type { RunWriter } from '../storage/run-writer.js';
 import { buildCells } from './cell-writer.js';
-import { type Change, type Content, hasField, INVALID, shownValue, valuesIn } from './content.js';
+import {
+  type Change,
+  type Content,
+  hasField,
+  INVALID,
+  overridesIn,
+  shownValue,
+  valuesIn,
+} from './content.js';
 import { IntList, Inverter } from './inverter.js';
 import type { WriteContext } from './settings.js';
 import { TextBuilder } from './text-builder.js';
@@ -82,11 +90,9 @@ export async function buildRun(
   const textFields = index.fields.flatMap(({ type, flags }, at) =>
     type === 'TEXT' && !flags.includes('NOINDEX') ? at : [],
   );
-  await new TextBuilder(
-    context,
-    textFields,
-    select('text', (field) => textFields.includes(field)),
-  ).write();
+  const texts = select('text', (field) => textFields.includes(field));
+  await new TextBuilder(context, textFields, texts).write();
+  if (index.rules?.scoreField !== undefined) await writeScores(context, texts);
   for (const [number, field] of index.fields.entries()) {
     const selected = select(number, (other) => other === number).filter((entry) =>
       hasField(entry.content, number),
@@ -109,10 +115,31 @@ export async function buildRun(
         ),
         largest,
       );
+    else if (field.type === 'GEOSHAPE') await writeShapes(context, number, selected);
     else if (field.type !== 'TEXT') await writeTerms(context, number, selected);
   }
   out.header.documents = entries.length;
   return out.finish();
+}
+
+/** The scores of SCORE_FIELD belong to the text unit, so a patch that replaces the text repeats them. */
+async function writeScores({ index, task, out }: WriteContext, entries: readonly LiveEntry[]): Promise<void> {
+  await task.forEach(entries, ({ doc, content }) => {
+    const score = overridesIn(index, content)?.score;
+    if (score !== undefined) out.addBytes(doc, DOUBLE, 0, DOUBLE.writeDoubleBE(score));
+  });
+  out.endSection('text/scores');
+}
+
+async function writeShapes(
+  { index, task, out }: WriteContext,
+  number: number,
+  entries: readonly LiveEntry[],
+): Promise<void> {
+  await task.forEach(entries, ({ doc, content }) => {
+    for (const shape of valuesIn(index, content, number)) out.add(doc, shape);
+  });
+  out.endSection(`${number}/shapes`);
 }
 
 function writeDocs(out: RunWriter, section: SectionName, entries: readonly RunEntry[]): void {

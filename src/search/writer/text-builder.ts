@@ -6,7 +6,7 @@ import { STEM_MARK, TERM_BYTES_MAX, VALUE_GAP } from '../index/field-values.js';
 import { stemOf } from '../index/stemming.js';
 import { hasUnspacedText, type Piece, piecesOf, stopWordsOf, WordScanner } from '../index/tokenizer.js';
 import { END } from '../storage/list-reader.js';
-import { type Content, hasField, valuesIn } from './content.js';
+import { type Content, hasField, overridesIn, valuesIn } from './content.js';
 import { IntList, Inverter } from './inverter.js';
 import type { WriteContext } from './settings.js';
 
@@ -22,8 +22,10 @@ export class TextBuilder {
   private readonly inverter: Inverter;
   /** The document, field and position of each occurrence. A document is its position in the batch. */
   private readonly occurrences = new IntList();
-  /** The term of each word's stem, which may be the word itself. */
-  private readonly stems = new IntList();
+  /** For each language, the term of each word's stem, which may be the word itself. */
+  private readonly stemsByLanguage = new Map<string, IntList>();
+  private stems = new IntList();
+  private language = '';
   /** The terms with lower numbers are the stop words. */
   private firstWord = 0;
   private readonly lengths: Int32Array;
@@ -99,6 +101,7 @@ export class TextBuilder {
     for (let document = 0; document < this.documents.length; document++) {
       const { content } = this.documents[document]!;
       this.position = 0;
+      this.setLanguage(overridesIn(index, content)?.language ?? index.language);
       for (const field of this.fields) {
         const { flags, weight } = index.fields[field] as TextField;
         const values = hasField(content, field) ? valuesIn(index, content, field) : [];
@@ -118,6 +121,13 @@ export class TextBuilder {
     }
   }
 
+  private setLanguage(language: string): void {
+    if (language === this.language) return;
+    this.language = language;
+    this.stems = this.stemsByLanguage.get(language) ?? new IntList();
+    this.stemsByLanguage.set(language, this.stems);
+  }
+
   private addWord(text: string, from: number, to: number): void {
     const { inverter, stems } = this;
     const term = inverter.termOf(text, from, Math.min(to, from + TERM_BYTES_MAX));
@@ -127,7 +137,7 @@ export class TextBuilder {
     while (stems.length <= term) stems.push(UNKNOWN);
     if (stems.items[term] === UNKNOWN) {
       const word = text.slice(from, to);
-      const stem = stemOf(this.context.index, word);
+      const stem = stemOf({ language: this.language }, word);
       stems.items[term] = stem === word ? term : inverter.termOf(STEM_MARK + stem);
     }
     if (stems.items[term] !== term) this.addOccurrence(stems.items[term]!, this.position);

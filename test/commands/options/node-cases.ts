@@ -42,6 +42,7 @@ ft.create i schema t text u text g tag n numeric p geo`.replaceAll('\n', ' ; ');
 /** The end of FT.CREATE or FT.ALTER, and a query that depends on it. */
 const FIELD_CASES = [
   't <|as x> text ; ?ft.search k @x:fox',
+  'p <geo|geoshape flat> ; ft.search k *',
   'n <text|tag|numeric|geo> ; ?ft.search k @n:[1]',
   't text <|nostem|weight 2> <|noindex> ; ft.search k run withscores',
   'g tag <|casesensitive> <|separator /> ; ft.search k @g:{x}',
@@ -60,6 +61,8 @@ ft.create k <|score 0.5|nofreqs> schema t text ; ft.search k red withscores
 ?ft.create k <|language klingon> schema t text <|casesensitive>
 ${FIELD_CASES.map((line) => `ft.create k schema ${line}\nft.create k schema z tag ; ft.alter k schema add ${line}`).join('\n')}
 ft.alter i <|skipinitialscan> schema add v tag ; ft.search i @v:{aaaa}
+ft.create k <|filter @n==1|score_field n|payload_field u> schema t text ; ft.search k fox withscores
+hset a l german ; ft.create k <|language_field l> schema t text ; ft.search k run
 ft.create k <|nohl> schema t text ; ?ft.search k fox highlight
 ft.create k <|nooffsets> schema t text ; ?ft.search k fox summarize
 ft.search i fox <|highlight|highlight tags [ ]|summarize|summarize len 1|summarize separator />
