@@ -74,7 +74,10 @@ function buildWithTemporaryTools() {
   try {
     run(['npm', 'install', '--prefix', toolsDirectory, '--no-save', ...INSTALL_OPTIONS, ...tools], env);
     rmSync(dist, { recursive: true, force: true });
-    const generate = ['generate-proto-types.js', 'generate-kernel.js'].map((name) => [process.execPath, join('bin', name)]);
+    const generate = ['generate-proto-types.js', 'generate-kernel.js'].map((name) => [
+      process.execPath,
+      join('bin', name),
+    ]);
     const compile = ['tsc', '-p', 'tsconfig.package.json'];
     build([...generate, compile, ['npm', 'run', '-s', 'build:board']], env);
   } finally {

@@ -45,6 +45,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'slot/model/secondary-index',
     'slot/model/state-machine',
     'slot/model/position',
+    'slot/model/value-handles',
     'cluster/features',
     'resp/reply',
   ],

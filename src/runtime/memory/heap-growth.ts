@@ -16,7 +16,13 @@ export function adjustHeapGrowth(env: Pick<Env, 'after' | 'memory'>): Timer {
   let percent = GROWTH_PERCENT.fullPool;
   const check = (): void => {
     const { used_heap_size, external_memory } = getHeapStatistics();
-    const wanted = heapGrowthPercent(used_heap_size + external_memory, env.memory.pool.limitBytes);
+    const { pool, root, searchBuffer, searchMerges } = env.memory;
+    // Indexing promotes far more garbage than other writes do, and may use memory that no account needs.
+    const isIndexing = searchBuffer.usedBytes + searchMerges.usedBytes > 0;
+    const wanted = heapGrowthPercent(
+      used_heap_size + external_memory,
+      isIndexing ? root.limitBytes : pool.limitBytes,
+    );
     if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`);
     percent = wanted;
     timer = env.after(CHECK_MS, check);

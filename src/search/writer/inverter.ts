@@ -4,6 +4,7 @@
  */
 
 import { compareRanges } from '../../util/bytes.js';
+import { SpareMemory } from '../../util/spare-memory.js';
 import type { SectionName } from '../storage/run.js';
 import type { Task } from '../storage/task.js';
 import type { WriteContext } from './settings.js';
@@ -13,34 +14,57 @@ const INSERTION_SORT_MAX = 16;
 /** One bucket for each byte, after one for the terms that have ended. */
 const BUCKETS = 257;
 
+/** V8 counts new typed arrays toward its next full collection, so the large ones are reused. */
+const spare = new SpareMemory(24 * 1024 * 1024);
+const REUSED_LENGTH_MIN = 4096;
+
+/** The contents are arbitrary. */
+function takeIntegers(length: number): Int32Array {
+  return length < REUSED_LENGTH_MIN
+    ? new Int32Array(length)
+    : new Int32Array(spare.take(4 * length), 0, length);
+}
+
+function releaseIntegers(integers: Int32Array): void {
+  if (integers.length >= REUSED_LENGTH_MIN) spare.release(integers.buffer);
+}
+
 export class IntList {
-  items = new Int32Array(16);
+  items = takeIntegers(16);
   length = 0;
 
   push(value: number): void {
     if (this.length === this.items.length) {
       const { items } = this;
-      this.items = new Int32Array(2 * items.length);
+      this.items = takeIntegers(2 * items.length);
       this.items.set(items);
+      releaseIntegers(items);
     }
     this.items[this.length++] = value;
   }
 }
 
 export class Inverter {
+  private readonly lists: IntList[] = [];
   /** For each occurrence, the next one of the same term, or -1. Terms and occurrences are numbered from 0. */
-  readonly next = new IntList();
-  private readonly first = new IntList();
-  private readonly last = new IntList();
+  readonly next = this.newList();
+  private readonly first = this.newList();
+  private readonly last = this.newList();
   private bytes = Buffer.allocUnsafe(64);
   /** Where each term starts in `bytes`, followed by where the last one ends. */
-  private readonly starts = new IntList();
+  private readonly starts = this.newList();
   /** Open addressing, with a term's hash and then its number plus one. */
-  private table = new Int32Array(16);
+  private table = takeIntegers(16);
 
   /** A random seed keeps crafted terms from colliding. */
   constructor(private readonly seed: number) {
     this.starts.push(0);
+  }
+
+  /** Like the inverter itself, the list must not be used after `write`. */
+  newList(): IntList {
+    this.lists.push(new IntList());
+    return this.lists.at(-1)!;
   }
 
   /** Returns the number of a term, which is the next unused one if the term is new. */
@@ -100,6 +124,8 @@ export class Inverter {
       return true;
     });
     out.endSection(section);
+    releaseIntegers(this.table);
+    for (const { items } of this.lists) releaseIntegers(items);
   }
 
   /** A radix sort from the first byte on. Each step orders a range of terms that agree in `depth` bytes. */
@@ -169,7 +195,7 @@ export class Inverter {
 
   private growTable(): void {
     const old = this.table;
-    const table = new Int32Array(4 * old.length);
+    const table = takeIntegers(4 * old.length).fill(0);
     for (let at = 0; at < old.length; at += 2) {
       if (old[at + 1] === 0) continue;
       let slot = slotOf(old[at]!, table);
@@ -178,6 +204,7 @@ export class Inverter {
       table[slot + 1] = old[at + 1]!;
     }
     this.table = table;
+    releaseIntegers(old);
   }
 }
 

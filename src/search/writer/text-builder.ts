@@ -21,7 +21,7 @@ const UNKNOWN = -1;
 export class TextBuilder {
   private readonly inverter: Inverter;
   /** The document, field and position of each occurrence. A document is its position in the batch. */
-  private readonly occurrences = new IntList();
+  private readonly occurrences: IntList;
   /** For each language, the term of each word's stem, which may be the word itself. */
   private readonly stemsByLanguage = new Map<string, IntList>();
   private stems = new IntList();
@@ -42,6 +42,7 @@ export class TextBuilder {
     private readonly documents: readonly { readonly doc: number; readonly content: Content }[],
   ) {
     this.inverter = new Inverter(context.task.random.u32());
+    this.occurrences = this.inverter.newList();
     this.lengths = new Int32Array(documents.length);
     this.weightedLengths = new Float64Array(documents.length);
   }
@@ -124,7 +125,7 @@ export class TextBuilder {
   private setLanguage(language: string): void {
     if (language === this.language) return;
     this.language = language;
-    this.stems = this.stemsByLanguage.get(language) ?? new IntList();
+    this.stems = this.stemsByLanguage.get(language) ?? this.inverter.newList();
     this.stemsByLanguage.set(language, this.stems);
   }
 

@@ -20,9 +20,14 @@ import { crc32, crc32c } from '@node-rs/crc32';
 import { ByteReader, sliceOf, writeVarint32 } from '../../util/bytes.js';
 import { Slab } from '../../util/slab.js';
 import { CorruptionError } from '../corruption.js';
-import type { Slabs } from '../engine/packed-batch.js';
-import { keyBytesAt, ROW_HEADER_BYTES, valueBytesAt } from '../engine/packed-batch.js';
-import { borrowDecompressed, borrowStored, compressedBytesMax, decompressSnappy } from '../snappy.js';
+import { keyBytesAt, ROW_HEADER_BYTES, type Slabs, valueBytesAt } from '../engine/packed-batch.js';
+import {
+  borrowDecompressed,
+  borrowStored,
+  compressedBytesMax,
+  decompressSnappy,
+  storeAsSnappy,
+} from '../snappy.js';
 import { BlockCompressor } from './block-compressor.js';
 
 const CHECKSUM_BYTES = 4;
@@ -89,13 +94,16 @@ export class BlockEncoder {
   }
 
   /** Appends the open block to `out`, and returns its length. */
-  close(location: BlockLocation, out: Slabs): number {
+  close(location: BlockLocation, out: Slabs, isCompressed = true): number {
     const rows = this.rows.slice(0, this.used);
     this.used = 0;
     const slab = out.reserve(BLOCK_HEADER_BYTES + 1 + compressedBytesMax(rows.length));
     const start = out.used;
     slab.bytes[start + BLOCK_HEADER_BYTES] = 0;
-    out.used = this.compressor.compress(rows, slab.bytes, start + BLOCK_HEADER_BYTES + 1);
+    const rowsAt = start + BLOCK_HEADER_BYTES + 1;
+    out.used = isCompressed
+      ? this.compressor.compress(rows, slab.bytes, rowsAt)
+      : storeAsSnappy(rows, slab.bytes, rowsAt);
     slab.words.setUint32(start + CHECKSUM_BYTES, out.used - start);
     const checked = slab.slice(start + CHECKSUM_BYTES, out.used - start - CHECKSUM_BYTES);
     slab.words.setUint32(start, crc32(checked, seedOf(location)));

@@ -16,8 +16,7 @@ import {
   valueBytesAt,
 } from '../engine/packed-batch.js';
 import { BlockEncoder } from './block.js';
-import type { RowLayout, ValueLogSettings } from './options.js';
-import { VALUE_START_BYTES } from './options.js';
+import { type RowLayout, VALUE_START_BYTES, type ValueLogSettings } from './options.js';
 import { addPointerRow, escapeValue, isMarked, sampleRow } from './tree-rows.js';
 
 /** A block is closed early once this many rows are waiting for it. */
@@ -87,7 +86,7 @@ export class SeparatedBatch {
     });
     this.loggedRowCount++;
     this.blockValueBytes += valueBytes;
-    if (this.blockValueBytes >= blockBytes) this.closeBlock();
+    if (this.blockValueBytes >= blockBytes) this.closeBlock(this.layout.isCompact?.(key) !== true);
   }
 
   /** Adds a row to the tree as it is. */
@@ -120,12 +119,12 @@ export class SeparatedBatch {
   }
 
   /** Must be called after the last `add`. */
-  closeBlock(): void {
+  closeBlock(isCompressed = true): void {
     if (this.pending.length === 0) return;
     const { pending, tree } = this;
     const tail = this.tail!;
     const { file, offset } = tail;
-    const blockBytes = this.encoder.close(tail, this.blocks);
+    const blockBytes = this.encoder.close(tail, this.blocks, isCompressed);
     for (const { slab, at, headBytes, position } of pending) {
       if (position === IN_TREE) tree.copyRow(slab, at);
       else {
