@@ -100,7 +100,10 @@ export class SearchService {
     const coordinator = new Coordinator(table, this.stateOf(table));
     return {
       execute: (name, args) => this.execute(table, name, args),
-      waitForBackfill: (name) => waitForBackfill(coordinator, toLatin1(name), TRANSACTION_WAIT_MS),
+      waitForBackfill: (name) =>
+        waitForBackfill(coordinator, toLatin1(name), TRANSACTION_WAIT_MS).finally(() =>
+          coordinator.memory.release(),
+        ),
       indexedKeys: async (requests) => {
         const { indexes } = await coordinator.readCatalog();
         const prefixes = [...indexes, ...requests.flatMap(indexCreatedBy)].flatMap((index) => index.prefixes);

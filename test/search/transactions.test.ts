@@ -164,3 +164,17 @@ test('a transaction is rejected if it changes the user or the tracking of comman
       assert.match(String(await exec(send, line, 'INCR n', 'GET n')), /EXECABORT/, line);
     assert.deepEqual(await exec(send, 'AUTH default any', 'INCR n', 'AUTH reader secret'), ['OK', 1, 'OK']);
   }));
+
+test('a transaction that waits for a backfill releases its memory', () =>
+  withPipeline(1, async (send, sim) => {
+    const replies = await send(
+      'HSET a t x',
+      'MULTI',
+      'FT.CREATE i SCHEMA t TAG',
+      'HSET b t x',
+      'FT.SEARCH i * LIMIT 0 0',
+      'EXEC',
+    );
+    assert.deepEqual(replies.at(-1), ['OK', 1, [2]]);
+    assert.equal(sim.machines[0]!.proc!.memory.queries.usedBytes, 0);
+  }));
