@@ -109,9 +109,10 @@ test('a skipped write is not replayed after a crash', () =>
     assert.deepEqual(await call('GET first', 'GET second'), ['new', VALUE]);
   }));
 
-for (const [kind, commands, row] of [
-  ['a hash', [`HSET document ${HASH}`], 'document'],
-  ['a large indexed hash', [CREATE_INDEX, `HSET document title ${VALUE.repeat(4)} body ${VALUE}`], ''],
+for (const [kind, commands, row, keysLeft] of [
+  ['a hash', [`HSET document ${HASH}`], 'document', '2'],
+  // The index forgets a document without reading its pages.
+  ['a large indexed hash', [CREATE_INDEX, `HSET document title ${VALUE.repeat(4)} body ${VALUE}`], '', '1'],
 ] as const)
   test(`${kind} whose only copy is corrupt expires without stopping its slot`, () =>
     inCluster(SINGLE, async (sim, run, call) => {
@@ -122,7 +123,7 @@ for (const [kind, commands, row] of [
       for (let restarts = 0; restarts < 2; restarts++) {
         await run.restart(machine);
         await sim.scheduler.runUntil(sim.scheduler.nowUs + 6_000_000);
-        assert.deepEqual(await call('SET b 2', 'GET a', 'DBSIZE'), ['OK', '', '2']);
+        assert.deepEqual(await call('SET b 2', 'GET a', 'DBSIZE'), ['OK', '', keysLeft]);
       }
     }));
 
