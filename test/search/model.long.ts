@@ -13,14 +13,13 @@ import {
   populate,
   runStep,
   type Step,
+  selectedSeeds,
   startClusterEvent,
   withSearchCluster,
 } from './scenario.js';
-import { createCommand } from './workload.js';
+import { createCommand, INDEXES } from './workload.js';
 
-const [first = 1, last = first] = (process.env.SEARCH_SEEDS ?? '1-15').split('-').map(Number);
-
-for (let seed = first; seed <= last; seed++) {
+for (const seed of selectedSeeds('1-15')) {
   const random = seededRandom(seed);
   const by = seed % 4 === 0 ? 'range' : undefined;
   const slots = by === 'range' ? 1 : pick(random, [1, 2, 3]);
@@ -33,6 +32,8 @@ for (let seed = first; seed <= last; seed++) {
       await populate(workload);
       await workload.checkQueries(20);
       for (const step of steps) await runStep(workload, step);
+      await workload.race(6, 0, 1);
+      await workload.checkScores(pick(random, INDEXES));
       await checkCleanup(workload);
     }));
 }
@@ -51,6 +52,24 @@ test('queries agree with the model on a slot that is large enough to sort by pos
     await workload.checkQueries(60);
     await workload.race(100, 30, 20_000);
   }));
+
+for (const by of [undefined, 'range'] as const)
+  test(`deep pages agree with the model in one and several slots by ${by ?? 'hash'}`, () =>
+    withSearchCluster(2, 700, { machines: 1, replicas: 1, by }, async (workload) => {
+      await populate(workload);
+      for (const event of ['none', 'split', 'split'] as const) {
+        startClusterEvent(workload, event);
+        do await workload.checkPages(15);
+        while (!areOperationsDone(workload.sim.placement));
+        for (const _ of range(4)) {
+          await workload.race(20, 0, 1000);
+          await workload.checkPages(15);
+        }
+      }
+      await workload.checkAggregations(5);
+      for (const index of INDEXES) await workload.checkScores(index);
+      await checkCleanup(workload);
+    }));
 
 /** With slow disks, searches and backfills are in progress at the moment when a slot's range changes. */
 const SLOW_DISK = { operationUsMax: 3000, syncUsMax: 3000, slowSyncEvery: 0, slowSyncUsMax: 0 };

@@ -11,6 +11,9 @@ export interface Doc {
   readonly place?: readonly [longitude: number, latitude: number] | undefined;
   readonly words?: readonly string[] | undefined;
   readonly vector?: readonly number[] | undefined;
+  /** These two have few values, so that sorting has ties and groups have several members. */
+  readonly label?: string | undefined;
+  readonly rank?: number | undefined;
   /** The field that FT.ALTER adds to the index. */
   readonly extra?: number | undefined;
 }
@@ -23,7 +26,7 @@ export interface Condition {
 export interface ModelQuery extends Condition {
   readonly probe: readonly number[];
   readonly k: number | undefined;
-  readonly sort: 'ASC' | 'DESC' | undefined;
+  readonly sort: readonly [field: (typeof SORT_FIELDS)[number], direction: 'ASC' | 'DESC'] | undefined;
   readonly offset: number;
   readonly count: number;
 }
@@ -36,6 +39,10 @@ const FAMILIES = [
 ];
 const WORDS = FAMILIES.flat();
 const RARE_TAGS = 60;
+const SORT_FIELDS = ['n', 'rank', 'label', 'words'] as const;
+const DIRECTIONS = ['ASC', 'DESC'] as const;
+/** Both index `Doc.vector`. */
+const VECTOR_FIELDS = ['vector', 'clustered'];
 
 export const range = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
 const randomVector = (random: Random): number[] => range(3).map(() => random.below(17) - 8);
@@ -56,6 +63,8 @@ export function randomDoc(random: Random, rev: number): Doc {
     place: mostly(randomPlace(random)),
     words: mostly(range(1 + random.below(6)).map(() => randomWord(random))),
     vector: mostly(randomVector(random)),
+    label: mostly(pick(random, ['a', 'ab', 'b', 'c'])),
+    rank: mostly(random.below(12)),
     extra: mostly(random.below(20)),
   };
 }
@@ -137,7 +146,7 @@ function leafCondition(random: Random, probe: readonly number[], hasExtra: boole
     case 7: {
       const radius = pick(random, [9, 40, 150]);
       return {
-        text: `@vector:[VECTOR_RANGE ${radius} $probe]`,
+        text: `@${pick(random, VECTOR_FIELDS)}:[VECTOR_RANGE ${radius} $probe]`,
         matches: ({ vector }) => vector !== undefined && squaredDistance(vector, probe) <= radius,
       };
     }
@@ -169,29 +178,58 @@ export function randomQuery(random: Random, hasExtra: boolean): ModelQuery {
       : randomCondition(random, random.below(3), () => leafCondition(random, probe, hasExtra));
   const k = random.below(5) === 0 ? 1 + random.below(20) : undefined;
   return {
-    text: k === undefined ? condition.text : `(${condition.text})=>[KNN ${k} @vector $probe AS distance]`,
+    text:
+      k === undefined
+        ? condition.text
+        : `(${condition.text})=>[KNN ${k} @${pick(random, VECTOR_FIELDS)} $probe AS distance]`,
     matches: (doc) =>
       doc.n !== 'invalid' && (k === undefined || doc.vector !== undefined) && condition.matches(doc),
     probe,
     k,
-    sort: pick(random, [undefined, 'ASC', 'DESC'] as const),
+    sort: random.below(3) === 0 ? undefined : [pick(random, SORT_FIELDS), pick(random, DIRECTIONS)],
     offset: pick(random, [0, 0, 3]),
     count: pick(random, [0, 5, 10, 10, 200]),
   };
 }
 
-/** Returns all results, with ties in the order of their keys. Without SORTBY or KNN, the order is arbitrary. */
+/** Returns a query with many matches, for a page anywhere among `documents` results. */
+export function randomPageQuery(random: Random, documents: number): ModelQuery {
+  const { text, matches } = pick<Condition>(random, [
+    { text: '*', matches: () => true },
+    { text: '@rank:[2 +inf]', matches: ({ rank = 0 }) => rank >= 2 },
+    { text: '-zebra', matches: ({ words }) => !words?.includes('zebra') },
+  ]);
+  return {
+    ...randomQuery(random, false),
+    text,
+    matches: (doc) => doc.n !== 'invalid' && matches(doc),
+    k: undefined,
+    offset: random.below(documents),
+    count: pick(random, [1, 10, 60]),
+  };
+}
+
+/** Returns all results, with ties in the order of their keys. Without SORTBY or KNN, the server's order may differ. */
 export function bruteForce(
   query: ModelQuery,
   docs: readonly (readonly [string, Doc])[],
 ): (readonly [string, Doc])[] {
-  const by =
-    (rank: (doc: Doc) => number) =>
-    ([aKey, a]: readonly [string, Doc], [bKey, b]: readonly [string, Doc]): number =>
-      rank(a) - rank(b) || (aKey < bKey ? -1 : 1);
-  let results = docs.filter(([, doc]) => query.matches(doc));
+  let results = docs.filter(([, doc]) => query.matches(doc)).sort(by(() => 0));
   if (query.k !== undefined)
     results = results.sort(by(({ vector }) => squaredDistance(vector!, query.probe))).slice(0, query.k);
   if (query.sort === undefined) return results;
-  return results.sort(by(({ n }) => (typeof n !== 'number' ? 1e9 : query.sort === 'ASC' ? n : -n)));
+  const [field, direction] = query.sort;
+  return results.sort(
+    by((doc) => (field === 'words' ? doc.words?.join(' ') : doc[field]), direction === 'DESC'),
+  );
+}
+
+/** Documents without a value come last in either direction. */
+function by(sortValueOf: (doc: Doc) => number | string | undefined, isDescending = false) {
+  return ([aKey, aDoc]: readonly [string, Doc], [bKey, bDoc]: readonly [string, Doc]): number => {
+    const [a, b] = [sortValueOf(aDoc), sortValueOf(bDoc)];
+    if (a === b) return aKey < bKey ? -1 : 1;
+    if (a === undefined || b === undefined) return a === undefined ? 1 : -1;
+    return (isDescending ? a > b : a < b) ? -1 : 1;
+  };
 }

@@ -1,12 +1,13 @@
 /** Changes the indexes and the cluster while the search workload runs, and compares the replicas. */
 
 import assert from 'node:assert/strict';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { areOperationsDone } from '../sim/admin-operations.js';
-import { compareReplicas } from '../sim/checks/dumps.js';
 import { FAULT_FREE_SCENARIO } from '../sim/crash-script.js';
 import { pick, type Scenario } from '../sim/scenario.js';
-import type { SimCluster } from '../sim/sim-cluster.js';
 import { healAndConverge, runSimulation } from '../sim/simulate.js';
+import { range } from './model.js';
+import { checkStoredSegments } from './stored-segments.js';
 import { alterCommand, createCommand, INDEXES, SearchWorkload } from './workload.js';
 
 export const CLUSTER_EVENTS = ['none', 'split', 'merge', 'failover', 'restart', 'snapshot'] as const;
@@ -14,7 +15,6 @@ export const INDEX_EVENTS = ['none', 'alter', 'recreate', 'flush', 'evict'] as c
 export type Step = readonly [(typeof CLUSTER_EVENTS)[number], (typeof INDEX_EVENTS)[number]];
 
 const KIB = 1024;
-const POSTING_AREA_HEX = '8800';
 const { node } = FAULT_FREE_SCENARIO;
 /** The pool holds a few documents, checkpoints are frequent, and the consistency check runs all the time. */
 const NODE: Scenario['node'] = {
@@ -39,15 +39,22 @@ const NODE: Scenario['node'] = {
   binlog: { ...node.binlog, segmentBytes: 64 * KIB, binlogBytesMax: 64 * KIB * KIB },
 };
 
+/** Returns the seeds in `SEARCH_SEEDS=first-last`, or the usual ones. */
+export function selectedSeeds(usual: string): number[] {
+  const [first = 1, last = first] = (process.env.SEARCH_SEEDS ?? usual).split('-').map(Number);
+  return range(last + 1 - first).map((at) => first + at);
+}
+
 export async function withSearchCluster(
   seed: number,
   keysPerIndex: number,
-  scenario: Partial<Scenario>,
+  { featureLevel = FEATURE_LEVEL, ...scenario }: Partial<Scenario> & { readonly featureLevel?: number },
   body: (workload: SearchWorkload) => Promise<void>,
 ): Promise<void> {
   await runSimulation(
     { seed, scenario: { ...FAULT_FREE_SCENARIO, slots: 1, node: NODE, ...scenario } },
     async (sim) => {
+      sim.placement.nodeFeatureLevel = featureLevel;
       await sim.start();
       await body(new SearchWorkload(sim, sim.rng(72), keysPerIndex));
       return 0;
@@ -68,13 +75,6 @@ export async function populate(workload: SearchWorkload): Promise<void> {
 async function changeIndex(replies: Promise<readonly unknown[]>): Promise<void> {
   for (const reply of await replies)
     assert.match(String(reply), /^OK$|already exists|Duplicate field|^Error: Unknown Index name/);
-}
-
-/** Checks that the replicas are identical, and returns the number of postings. */
-export async function countPostings(sim: SimCluster): Promise<number> {
-  await healAndConverge(sim);
-  const groups = [...(await compareReplicas(sim)).values()];
-  return groups.flatMap((rows) => [...rows.keys()]).filter((key) => key.startsWith(POSTING_AREA_HEX)).length;
 }
 
 export function startClusterEvent({ sim, random }: SearchWorkload, event: Step[0]): void {
@@ -146,6 +146,7 @@ export async function runStep(workload: SearchWorkload, [clusterEvent, indexEven
   do {
     await workload.race(12, 6, pick(random, [2000, 30_000]));
     await workload.checkQueries(4, 30_000);
+    await workload.checkAggregations(1);
     assert.ok(++rounds < 200, `the ${clusterEvent} did not finish`);
   } while (!areOperationsDone(sim.placement));
   // The other nodes compact their logs, so that the stopped one needs a snapshot.
@@ -153,16 +154,17 @@ export async function runStep(workload: SearchWorkload, [clusterEvent, indexEven
   await healAndConverge(sim);
   await workload.awaitIndex(index, indexEvent === 'alter' || ready.get(index)?.hasExtra === true);
   await workload.checkQueries(8);
+  await workload.checkAggregations(2);
+  await workload.checkTagValues(index);
 }
 
-/** Checks that neither deleted documents nor dropped indexes leave postings behind. */
+/** Checks that the segments have the model's documents, and that neither deletions nor dropped indexes leave rows behind. */
 export async function checkCleanup(workload: SearchWorkload): Promise<void> {
   const { sim, random, docs } = workload;
-  await workload.pass(300);
-  assert.ok((await countPostings(sim)) > 0);
+  await checkStoredSegments(sim, docs.keys());
   const dropped = pick(random, INDEXES);
   const deletions = [...docs.keys()].filter((key) => !key.startsWith(dropped)).map((key) => ['DEL', key]);
   await workload.run(...deletions, ['FT.DROPINDEX', dropped]);
   await workload.pass(500);
-  assert.equal(await countPostings(sim), 0);
+  assert.equal(await checkStoredSegments(sim, []), 0);
 }

@@ -6,7 +6,8 @@ import { areOperationsDone } from '../sim/admin-operations.js';
 import { withPipeline, words } from './client.js';
 import { range } from './model.js';
 import { sendAll } from './requests.js';
-import { CLUSTER_EVENTS, countPostings, startClusterEvent, withSearchCluster } from './scenario.js';
+import { CLUSTER_EVENTS, startClusterEvent, withSearchCluster } from './scenario.js';
+import { checkStoredSegments } from './stored-segments.js';
 
 const CREATE = 'FT.CREATE i SKIPINITIALSCAN SCHEMA t TAG';
 const count = (query: string): string => `FT.SEARCH i '${query}' LIMIT 0 0`;
@@ -22,7 +23,10 @@ test('skipped keys stay out of the index through splits, merges, failovers and s
       await send(`HSET d:${at} other 1`, `HSET d:0 other ${event}`, `DEL d:${29 - at}`);
       do await workload.pass(500);
       while (!areOperationsDone(workload.sim.placement));
-      assert.ok((await countPostings(workload.sim)) > 0, event);
+      await checkStoredSegments(
+        workload.sim,
+        range(at + 1).map((number) => `d:${number}`),
+      );
       assert.deepEqual(await send(count('*'), count('@t:{x}')), [[at + 1], [at + 1]], event);
     }
     assert.deepEqual(await send('FT.DROPINDEX i DD', 'DBSIZE'), ['OK', 30 - 2 * CLUSTER_EVENTS.length]);

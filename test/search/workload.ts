@@ -3,7 +3,16 @@ import assert from 'node:assert/strict';
 import type { Random } from '../../src/runtime/random.js';
 import { pick } from '../sim/scenario.js';
 import type { SimCluster } from '../sim/sim-cluster.js';
-import { bruteForce, type Doc, type ModelQuery, randomDoc, randomQuery, range } from './model.js';
+import { checkGroups, GROUPING } from './aggregations.js';
+import {
+  bruteForce,
+  type Doc,
+  type ModelQuery,
+  randomDoc,
+  randomPageQuery,
+  randomQuery,
+  range,
+} from './model.js';
 import { type Request, sendAll } from './requests.js';
 import { randomWrite, store, TTL_MS, toBlob } from './writes.js';
 
@@ -11,22 +20,29 @@ import { randomWrite, store, TTL_MS, toBlob } from './writes.js';
 export type IndexName = 'h' | 'j';
 export const INDEXES: readonly IndexName[] = ['h', 'j'];
 
+const VECTOR_FORMAT = ['TYPE', 'FLOAT32', 'DIM', '3', 'DISTANCE_METRIC', 'L2'];
 const SCHEMA = [
   ['tags', 'TAG', 'INDEXMISSING'],
   ['n', 'NUMERIC'],
   ['place', 'GEO'],
-  ['words', 'TEXT'],
-  ['vector', 'VECTOR', 'FLAT', '6', 'TYPE', 'FLOAT32', 'DIM', '3', 'DISTANCE_METRIC', 'L2'],
+  ['words', 'TEXT', 'SORTABLE'],
+  ['label', 'TAG', 'SORTABLE'],
+  ['rank', 'NUMERIC', 'SORTABLE'],
+  ['vector', 'VECTOR', 'FLAT', '6', ...VECTOR_FORMAT],
+  // With this effort, a search reads all clusters, and so must be exact.
+  ['clustered', 'VECTOR', 'HNSW', '8', ...VECTOR_FORMAT, 'EF_RUNTIME', '1000'],
 ];
 /** Covers the differences between the nodes' clocks. */
 const CLOCK_MARGIN_MS = 15;
 const UNLIMITED = 100_000;
+const SCORERS = ['BM25STD', 'BM25STD', 'BM25', 'TFIDF', 'TFIDF.DOCNORM', 'DISMAX'];
 
 type Versions = ReadonlyMap<string, readonly (Doc | undefined)[]>;
 type Hit = readonly [key: string, rev: number];
 
 function fieldArguments(index: IndexName, [name, ...rest]: readonly string[]): string[] {
-  return index === 'j' ? [`$.${name}`, 'AS', name!, ...rest] : [name!, ...rest];
+  const source = name === 'clustered' ? 'vector' : name!;
+  return [index === 'j' ? `$.${source}` : source, 'AS', name!, ...rest];
 }
 
 export function createCommand(index: IndexName): string[] {
@@ -48,11 +64,16 @@ export function alterCommand(index: IndexName): string[] {
   return ['FT.ALTER', index, 'SCHEMA', 'ADD', ...fieldArguments(index, ['extra', 'NUMERIC'])];
 }
 
-function searchCommand(index: IndexName, { text, probe, sort, offset, count }: ModelQuery): string[] {
+function queryArguments(index: IndexName, { text, probe }: ModelQuery): string[] {
+  return [index, text, 'PARAMS', '2', 'probe', toBlob(probe), 'DIALECT', '2'];
+}
+
+function searchCommand(index: IndexName, query: ModelQuery): string[] {
+  const { sort, offset, count } = query;
   return [
-    ...['FT.SEARCH', index, text, 'PARAMS', '2', 'probe', toBlob(probe), 'DIALECT', '2'],
+    ...['FT.SEARCH', ...queryArguments(index, query)],
     ...['RETURN', '1', index === 'j' ? '$.rev' : 'rev', 'LIMIT', `${offset}`, `${count}`],
-    ...(sort === undefined ? [] : ['SORTBY', 'n', sort]),
+    ...(sort === undefined ? [] : ['SORTBY', ...sort]),
   ];
 }
 
@@ -131,8 +152,54 @@ export class SearchWorkload {
   }
 
   /** Checks the totals, pages and order of queries that run while no document changes. */
-  async checkQueries(count: number, spreadUs = 1): Promise<void> {
-    const queries = this.randomQueries(count);
+  checkQueries(count: number, spreadUs = 1): Promise<void> {
+    return this.checkSearches(this.randomQueries(count), spreadUs);
+  }
+
+  checkPages(count: number): Promise<void> {
+    const { random, keysPerIndex } = this;
+    return this.checkSearches(
+      range(count).map(() => [pick(random, INDEXES), randomPageQuery(random, keysPerIndex)]),
+    );
+  }
+
+  async checkAggregations(count: number): Promise<void> {
+    for (const [index, query] of this.randomQueries(count).filter(([, { k }]) => k === undefined)) {
+      const [reply] = await this.run(['FT.AGGREGATE', ...queryArguments(index, query), ...GROUPING]);
+      const matches = bruteForce({ ...query, sort: undefined }, this.docsOf(index));
+      checkGroups(
+        reply,
+        matches.map(([, doc]) => doc),
+        `${index} ${query.text}`,
+      );
+    }
+  }
+
+  async checkTagValues(index: IndexName): Promise<void> {
+    const [values] = (await this.run(['FT.TAGVALS', index, 'tags'])) as [string[]];
+    const expected = this.docsOf(index).flatMap(([, { n, tags = [] }]) => (n === 'invalid' ? [] : tags));
+    assert.deepEqual(values.sort(), [...new Set(expected)].sort());
+  }
+
+  /** Checks that patches and merges leave the scores that a new index of the same documents gives. */
+  async checkScores(index: IndexName): Promise<void> {
+    const searches = range(20).map(() => [
+      ...['FT.SEARCH', ...queryArguments(index, randomQuery(this.random, false)), 'NOCONTENT', 'WITHSCORES'],
+      ...['SCORER', pick(this.random, SCORERS), 'LIMIT', '0', `${UNLIMITED}`],
+    ]);
+    const before = await this.run(...searches);
+    assert.deepEqual(await this.run(['FT.DROPINDEX', index], createCommand(index)), ['OK', 'OK']);
+    await this.awaitIndex(index, false);
+    for (const [at, reply] of (await this.run(...searches)).entries()) {
+      assert.ok(Array.isArray(reply), String(reply));
+      assert.deepEqual([searches[at]!.join(' '), before[at]], [searches[at]!.join(' '), reply]);
+    }
+  }
+
+  private async checkSearches(
+    queries: readonly (readonly [IndexName, ModelQuery])[],
+    spreadUs = 1,
+  ): Promise<void> {
     const requests = queries.map(([index, query]) => [searchCommand(index, query)]);
     const replies = await sendAll(this.sim, this.random, requests, spreadUs);
     queries.forEach(([index, query], at) => {

@@ -5,7 +5,7 @@ import { type Doc, randomDoc, range } from './model.js';
 import type { Request } from './requests.js';
 
 export const TTL_MS = 20;
-const FIELDS = ['tags', 'n', 'place', 'words', 'vector', 'extra'] as const;
+const FIELDS = ['tags', 'n', 'place', 'words', 'vector', 'label', 'rank', 'extra'] as const;
 /** Enough fields to store a document in pages. */
 const PADDING = range(150).map((at) => [`padding${at}`, 'p'.repeat(60)] as const);
 
@@ -19,8 +19,8 @@ export function toBlob(vector: readonly number[]): string {
   return Buffer.from(Float32Array.from(vector).buffer).toString('latin1');
 }
 
-function hashFields({ rev, tags, n, place, words, vector, extra }: Doc): string[] {
-  const values = { rev, tags, n, place, words: words?.join(' '), vector: vector && toBlob(vector), extra };
+function hashFields({ words, vector, ...others }: Doc): string[] {
+  const values = { ...others, words: words?.join(' '), vector: vector && toBlob(vector) };
   return Object.entries(values).flatMap(([name, value]) =>
     value === undefined ? [] : [name, String(value)],
   );
@@ -67,7 +67,7 @@ export function randomWrite(
   });
   if (old === undefined) return one(atomically(store(key, fresh)), fresh);
   const without = { ...old, [field]: undefined };
-  switch (random.below(12)) {
+  switch (random.below(18)) {
     case 0:
       return one(
         [
@@ -98,10 +98,12 @@ export function randomWrite(
       return two(atomically(store(key, fresh), store(other, second)), fresh, second);
     }
     default: {
+      // A change of a single field becomes a patch.
+      const changed: Doc = random.below(3) === 0 ? fresh : { rev, [field]: fresh[field] };
       const update = isJson(key)
-        ? ['JSON.MERGE', key, '$', JSON.stringify(jsonFields(fresh))]
-        : ['HSET', key, ...hashFields(fresh)];
-      const changes = Object.entries(fresh).filter(([, value]) => value !== undefined);
+        ? ['JSON.MERGE', key, '$', JSON.stringify(jsonFields(changed))]
+        : ['HSET', key, ...hashFields(changed)];
+      const changes = Object.entries(changed).filter(([, value]) => value !== undefined);
       return one([update], { ...old, ...Object.fromEntries(changes) });
     }
   }
