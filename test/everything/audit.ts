@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { show } from '../commands/harness.js';
 import type { Client } from './client.js';
-import { COLORS, queriesOf } from './indexes.js';
 import type { Keyspace } from './keyspace.js';
 import { command, type Line, SCRIPT_DIGEST } from './operations.js';
 import type { Oracle } from './oracle.js';
+import { queriesOf } from './queries.js';
 import { itemsOf, textOf } from './replies.js';
 import type { TableSpec, Target } from './target.js';
 
@@ -14,6 +14,8 @@ const BACKFILL_POLL_MS = 50;
 const BACKFILL_POLLS_MAX = 600;
 
 export class Audit {
+  private indexChecks = 0;
+
   constructor(
     private readonly target: Target,
     private readonly client: Client,
@@ -42,7 +44,7 @@ export class Audit {
   async checkIndexes(table: string): Promise<void> {
     for (const index of this.oracle.model.indexes(table).keys()) {
       await this.awaitBackfill(table, index);
-      for (const line of queriesOf(index, COLORS[0]!)) await this.check(table, line);
+      for (const line of queriesOf(index, this.indexChecks++)) await this.check(table, line);
     }
   }
 

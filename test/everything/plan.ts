@@ -101,6 +101,19 @@ export function fullPlan(seed: number): Plan {
   return { ...planFor(seed), types: TYPES, features: new Set(FEATURES), events: EVENTS };
 }
 
+/** Returns the seed's plan, changed so that it uses the named feature often. */
+export function focusedPlan(seed: number, name: string): Plan {
+  const feature = FEATURES.find((one) => one === name);
+  if (feature === undefined)
+    throw new Error(`unknown feature ${name}; choose one of: ${FEATURES.join(', ')}`);
+  const plan = planFor(seed);
+  return {
+    ...plan,
+    features: new Set(plan.features).add(feature),
+    emphasized: new Set(plan.emphasized).add(feature),
+  };
+}
+
 /** Decides whether to use a feature, at a point where it is usually used once in `odds` times. */
 export function uses(
   { features, emphasized }: Plan,

@@ -40,12 +40,23 @@ async function replay(redis: RealRedis, { previous, keyspace, command }: Step): 
     // Redis 8 prints coordinates with fewer digits than Redis 7.4, so they are compared as numbers, like scores.
     if (isSameReply(line[0]!.startsWith('geo') ? ['zscore'] : line, theirs, reply)) return true;
     const [ours, expected] = [reply, theirs].map((one) => abbreviate(show(one)));
-    // Talus gives LCS less memory, and its SORT reads an empty string as 0, as Redis 7 does.
-    if (!ours!.startsWith('-ERR Insufficient memory') && !expected!.startsWith('-ERR One or more scores'))
+    if (!isKnownDifference(ours!, expected!))
       throw new Error(`differs from Redis: ${describeLine(line)} => ${ours}, expected ${expected}`);
   }
   for (const key of keyspace.differences(before)) await copyKey(redis, keyspace, key);
   return false;
+}
+
+/**
+ * Talus gives LCS less memory, its SORT reads an empty string as 0, as Redis 7 does, and it rejects a negative expiry time
+ * of a field before it reads the key.
+ */
+function isKnownDifference(ours: string, theirs: string): boolean {
+  return (
+    ours.startsWith('-ERR Insufficient memory') ||
+    theirs.startsWith('-ERR One or more scores') ||
+    (ours === '-ERR invalid expire time, must be >= 0' && theirs.startsWith('-WRONGTYPE'))
+  );
 }
 
 function isComparable(line: Line, ...keyspaces: readonly Keyspace[]): boolean {

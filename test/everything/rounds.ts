@@ -5,7 +5,7 @@
 import type { Random } from '../../src/runtime/random.js';
 import { pick } from '../sim/scenario.js';
 import { CommandSource } from './commands.js';
-import { COLORS, createIndex, dropIndex, INDEX_NAMES, queriesOf, writeDocument } from './indexes.js';
+import { createIndex, DOCUMENTS, dropIndex, INDEX_NAMES, writeDocument } from './indexes.js';
 import type { Model } from './model.js';
 import {
   type Call,
@@ -21,6 +21,7 @@ import {
   type Watch,
 } from './operations.js';
 import { type Feature, oneIn, type Plan, times, uses } from './plan.js';
+import { queriesOf } from './queries.js';
 
 export type Pipeline = readonly Operation[];
 /** The pipelines of each client. A client sends a pipeline when it has the replies to the previous one. */
@@ -43,6 +44,8 @@ export const CLIENTS = 3;
 export const BLOCK_MS = 400;
 export const SHORT_TTL_MS = 40;
 export const DATABASES = ['default', '1'];
+/** Each operation with an unknown outcome doubles the number of possible states, so a load has only a few. */
+const LOAD_TRANSACTIONS = 3;
 
 export class RoundGenerator {
   private readonly source: CommandSource;
@@ -88,6 +91,20 @@ export class RoundGenerator {
     return [[this.uses('transactions', 2) ? [{ kind: 'multi', table, calls }] : calls]];
   }
 
+  /** Writes many documents, and creates their index if it is missing. */
+  loading({ model, table }: RoundContext): Round {
+    const { random } = this;
+    const index = pick(random, ['doc:', 'json:']);
+    const size = pick(random, [1, DOCUMENTS.all / LOAD_TRANSACTIONS, DOCUMENTS.all / LOAD_TRANSACTIONS]);
+    const writes = times(LOAD_TRANSACTIONS, (batch): Pipeline => {
+      const calls = times(size, (at) => command(table, writeDocument(random, index, batch * size + at)));
+      return [{ kind: 'multi', table, calls }];
+    });
+    return [
+      model.indexes(table).has(index) ? writes : [[command(table, createIndex(random, index))], ...writes],
+    ];
+  }
+
   /** Adds keys that no other command names. They share a slot, so that slots differ in size and number of keys. */
   idleKeys({ table }: RoundContext): Round {
     const { random } = this;
@@ -127,7 +144,7 @@ export class RoundGenerator {
       return this.transaction(context);
     const indexes = [...model.indexes(table).keys()];
     if (isAlone && indexes.length > 0 && oneIn(random, 3))
-      return command(table, pick(random, queriesOf(pick(random, indexes), pick(random, COLORS))));
+      return command(table, pick(random, queriesOf(pick(random, indexes), random.u32())));
     const call = this.call(context, table, true);
     const needsMulti = !isAlone && call.kind === 'command' && isSplitBySlot(call.line);
     return needsMulti ? { kind: 'multi', table, calls: [call] } : call;

@@ -105,8 +105,12 @@ export class EverythingRun {
     if (this.uses('idle keys', 8)) return this.play(table, rounds.idleKeys(context));
     if (this.uses('size limits', 30)) return this.evict(table);
     if (this.uses('expiry', 12)) return this.expire(table, rounds.expiring(context));
-    if (this.uses('indexes', 6)) {
-      await this.play(table, rounds.redefining(context));
+    if (this.uses('indexes', 4)) {
+      await this.play(table, oneIn(this.random, 2) ? rounds.redefining(context) : rounds.loading(context));
+      return this.audit.checkIndexes(table.name);
+    }
+    if (oracle.model.indexes(table.name).size > 0 && this.uses('indexes', 10)) {
+      (await this.prepareEvents(table))();
       return this.audit.checkIndexes(table.name);
     }
     if (!oneIn(this.random, 20)) return this.play(table, rounds.mixed(context));
@@ -214,6 +218,8 @@ export class EverythingRun {
       const isAllowed = policy.startsWith('allkeys') || (policy.startsWith('volatile') && isVolatile);
       assert.ok(isAllowed, `differs from the model: ${policy} evicted ${key} from ${name}`);
       target.count('keys evicted');
+      if ([...oracle.model.indexes(name).keys()].some((index) => key.startsWith(index)))
+        target.count('indexed keys evicted');
     }
     for (const state of oracle.states) state.remove(name, evicted);
     await this.audit.checkIndexes(name);

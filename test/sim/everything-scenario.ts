@@ -5,7 +5,9 @@ import { ManualCompaction } from '../../src/node/disk/manual-compaction.js';
 import { PmError } from '../../src/pm/errors.js';
 import type { Manager } from '../../src/pm/manager.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import type { Plan } from '../everything/plan.js';
+import { INDEX_SETTINGS } from '../../src/search/writer/settings.js';
+import type { IndexSettings } from '../../src/slot/model/secondary-index.js';
+import { oneIn, type Plan } from '../everything/plan.js';
 import { EverythingRun } from '../everything/run.js';
 import type { Link, SlotPlacement, TableSpec, Target } from '../everything/target.js';
 import { areOperationsDone } from './admin-operations.js';
@@ -112,6 +114,7 @@ function scenarioFor(plan: Plan): Scenario {
       inlineReadMicros: pick(random, [0, 100]),
       entryBytesTarget: limit(64, 256 * KIB),
       logTailBytes: limit(512, 512 * MIB),
+      indexes: indexSettingsFor(seed),
     },
     raft: {
       heartbeatMs: 100,
@@ -123,6 +126,18 @@ function scenarioFor(plan: Plan): Scenario {
       quiesceAfterMs: pick(random, [300, 10_000]),
     },
   });
+}
+
+/** In most seeds, a few documents are enough for commits, merges and clustered vectors. */
+function indexSettingsFor(seed: number): IndexSettings {
+  const random = seededRandom(seed, 0xa15);
+  if (oneIn(random, 6)) return INDEX_SETTINGS;
+  return {
+    blockBytes: pick(random, [256, 512]),
+    batchBytes: pick(random, [KIB, 4 * KIB]),
+    commitDelayMs: pick(random, [5, 40, 200]),
+    clusteredVectorsMin: 8,
+  };
 }
 
 export class SimTarget implements Target {

@@ -10,7 +10,7 @@
  * - `--growth`: automatic splits and merges under changing load.
  * - `--failover`: leader failures that clients must not notice.
  * - `--everything`: all features at once, compared with a model.
- * - `--focus NAME`: a focused scenario (`focused/scenarios.ts`).
+ * - `--focus NAME`: a focused scenario (`focused/scenarios.ts`), or with `--everything`, a feature that all seeds use.
  *
  * `npm run sim -- --seed S [--faults 3,7] [--clients 1] [--commands 40] [--short] [--range]` replays one seed
  * with its log.

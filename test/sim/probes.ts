@@ -15,6 +15,12 @@ import { Progress } from '../../src/raft/progress.js';
 import { Quiescence } from '../../src/raft/quiescence.js';
 import { Raft } from '../../src/raft/raft.js';
 import { ReadRounds } from '../../src/raft/read-index.js';
+import { CellScan } from '../../src/search/engine/cell-scan.js';
+import { straddles } from '../../src/search/state/records.js';
+import type { VectorSummary } from '../../src/search/storage/run.js';
+import { IndexWriter } from '../../src/search/writer/index-writer.js';
+import type { MergePlan } from '../../src/search/writer/merge-policy.js';
+import { SegmentSet } from '../../src/search/writer/segment-set.js';
 import { Admission } from '../../src/slot/admission.js';
 import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import { EarlyApply } from '../../src/slot/async/early-apply.js';
@@ -32,6 +38,8 @@ import type { RarePath } from './coverage.js';
 /** Receives the probes' events. Implemented by the running simulation. */
 export interface ProbeListener {
   cover(path: RarePath): void;
+  /** Counts an event that only some scenarios can reach. */
+  counted(what: string): void;
   /** Returns true if the process of the current event was paused a moment ago. */
   wasRecentlyPaused(): boolean;
   readRequested(requests: object, context: number): void;
@@ -231,5 +239,28 @@ around(FileCollector.prototype, 'filterLive', (_collector, _args, call) => {
 
 around(ValueFiles.prototype, 'remove', (_files, _args, call) => {
   cover('value log file collected');
+  return call();
+});
+
+around(IndexWriter.prototype, 'runCommit', (_writer, _args, call) => {
+  listener!.counted('index commits');
+  return call();
+});
+
+around(SegmentSet.prototype, 'install', (set: SegmentSet, [plan], call) => {
+  const { segments, firstRun } = plan as MergePlan;
+  const { runs, extent } = segments[0]!;
+  const kind =
+    firstRun > 0
+      ? 'patches merged'
+      : straddles(extent, set.boundary)
+        ? 'segments divided'
+        : 'segments merged';
+  if (runs[firstRun]!.isStored) listener!.counted(`index ${kind}`);
+  return call();
+});
+
+around(CellScan.prototype, 'scanNearestCell', (_scan, [source], call) => {
+  if ((source as VectorSummary).cells > 1) listener!.counted('index clusters scanned');
   return call();
 });

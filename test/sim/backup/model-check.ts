@@ -151,6 +151,7 @@ export class BackupCheck implements RunObserver {
     const audit = new Audit(target, new Client(target, this.random, 0), oracle);
     for (const table of tables) {
       await audit.checkContents(table.name);
+      if (oracle.model.indexes(table.name).size > 0) this.target.count('indexed tables restored');
       await audit.checkScans(table);
       if (this.plan.features.has('scripts')) await audit.checkStoredCode(table.name);
     }
