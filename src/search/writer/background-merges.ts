@@ -53,12 +53,17 @@ export class BackgroundMerges {
     }
   }
 
+  /**
+   * The stored runs of the segments that a merge may take. A segment waits until its first patch is stored, because that may
+   * have been carried over from a merge, and delete documents whose new versions are already in other stored segments.
+   */
   private get available(): readonly Segment[] {
     const busy = new Set(
       [...this.running.keys()].flatMap(({ segments }) => segments.map(({ base }) => base)),
     );
     return this.set.segments
       .filter(({ base }) => base.isStored && !busy.has(base) && !this.unreadable.has(base))
+      .filter(({ runs }) => runs[1]?.isStored !== false)
       .map((segment) =>
         segment.withRuns(
           segment.runs.slice(
