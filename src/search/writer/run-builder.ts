@@ -1,6 +1,7 @@
 /** Builds a base or a patch from documents in memory. */
 
 import { maxPosition, minPosition, type Position } from '../../slot/model/position.js';
+import { invariant } from '../../util/assert.js';
 import { parseNumber } from '../arguments.js';
 import type { Field } from '../index/definition.js';
 import {
@@ -202,12 +203,15 @@ async function writeColumn(
 /** Writes the keys of a base, in ascending order. */
 export class KeyWriter {
   extent: { anchor: string; first: Position; last: Position } | undefined;
+  private lastKey: string | undefined;
 
   constructor(private readonly out: RunWriter) {}
 
   /** Returns the document's number. */
   add(key: string, position: Position): number {
     const { out } = this;
+    invariant(key !== this.lastKey, 'a segment has two documents with the same key');
+    this.lastKey = key;
     this.extent ??= { anchor: key, first: position, last: position };
     const { extent } = this;
     if (key.length < extent.anchor.length) extent.anchor = key;
