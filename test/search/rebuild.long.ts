@@ -21,7 +21,7 @@ import { recordsOf } from './stored-segments.js';
 
 const EVENTS = ['split', 'failover', 'merge', 'restart'] as const;
 const UPGRADE_MS_MAX = 10_000;
-const SLOW_SCAN = { keys: 3, pauseMs: 1 };
+const SLOW_SCAN = { keys: 10, pauseMs: 1 };
 
 /** Holds the scans back until the returned function is called, and then keeps them slow, so that events overlap with them. */
 function holdScans(context: TestContext): () => void {
