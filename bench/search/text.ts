@@ -217,6 +217,8 @@ async function measureBurst(report: Report, server: TalusServer, cases: readonly
   let [aloneMs, burstMs, longestMs] = [await inTurn(queries.slice(0, BURST / 2)), 0, 0];
   const clients = await Promise.all(queries.map(() => RespClient.connect(server.address, REPLY_TIMEOUT_MS)));
   await withClient(server, async (reader) => {
+    // A busy server accepts only one connection in each event loop iteration.
+    await Promise.all([reader, ...clients].map((client) => client.query('PING')));
     const burst = elapsedMs(() =>
       Promise.all(clients.map((client, at) => client.query(...queries[at]!).finally(() => client.close()))),
     );

@@ -42,13 +42,16 @@ export interface Statistics {
 const masks = new WeakMap<Run, WeakMap<Run, Map<Unit, Mask>>>();
 
 export class Segment {
+  readonly bytes: number;
   private readonly layersByUnit = new Map<Unit, readonly Layer[]>();
   private summary: (Statistics & { readonly dead: DocSet | undefined }) | undefined;
 
   constructor(
     readonly extent: Extent,
     readonly runs: readonly Run[],
-  ) {}
+  ) {
+    this.bytes = sumOf(runs, ({ header }) => header.bytes);
+  }
 
   get base(): Run {
     return this.runs[0]!;
@@ -57,10 +60,6 @@ export class Segment {
   /** Includes the documents that are deleted or could not be indexed. */
   get size(): number {
     return this.base.header.documents;
-  }
-
-  get bytes(): number {
-    return sumOf(this.runs, ({ header }) => header.bytes);
   }
 
   has(section: SectionName): boolean {

@@ -5,7 +5,6 @@
  */
 
 import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env.js';
-import type { Random } from '../../runtime/random.js';
 import type { IndexHost } from '../../slot/model/secondary-index.js';
 import type { BlockCache } from './block-cache.js';
 import { blockRow, type Run } from './run.js';
@@ -22,7 +21,7 @@ const INTERRUPT = new Error('a step was interrupted outside its task');
 /** Returns a promise if the task must wait, and throws to cancel it. */
 export type Pause = () => Promise<void> | undefined;
 
-export type BlockSource = Pick<IndexHost, 'env' | 'readNow' | 'read'>;
+export type BlockSource = Pick<IndexHost, 'readNow' | 'read'>;
 
 /** Returns a `Pause` that yields when the event loop is busy, but only after the caller has had a slice of its own. */
 export function timeSlices(env: Env, sliceMs: number): Pause {
@@ -48,10 +47,6 @@ export class Task {
     readonly pause: Pause,
     private readonly cache?: BlockCache,
   ) {}
-
-  get random(): Random {
-    return this.source.env.random;
-  }
 
   block(run: Run, number: number): Buffer {
     if (run.blocks !== undefined) return run.blocks[number]!;

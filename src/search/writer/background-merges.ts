@@ -1,15 +1,16 @@
 /** Runs the merges of stored runs as background jobs. Their output goes through the log as it is written. */
 
-import { LOOP_BUDGET_MS } from '../../runtime/env.js';
+import { LOOP_BUDGET_MS, pause } from '../../runtime/env.js';
 import type { Job } from '../../runtime/jobs/job.js';
 import { Reservation } from '../../runtime/memory/account.js';
-import { partitionPoint } from '../../util/lists.js';
+import { partitionPoint, sumOf } from '../../util/lists.js';
 import { straddles } from '../state/records.js';
 import type { WriterId } from '../state/steps.js';
 import type { Run } from '../storage/run.js';
 import { RunWriter } from '../storage/run-writer.js';
 import type { Segment } from '../storage/segment.js';
 import { Task } from '../storage/task.js';
+import { MERGE_BUFFER_BYTES } from './cell-writer.js';
 import { backlogOf, type MergePlan, planCleanup, planGrowth } from './merge-policy.js';
 import { KeyWriter } from './run-builder.js';
 import { type MergeOutput, merge, type Placer } from './run-merger.js';
@@ -18,6 +19,7 @@ import type { StepLog } from './step-log.js';
 
 /** With two, small merges continue during a long one. */
 const MERGES_MAX = 2;
+const MEMORY_POLL_MS = 50;
 const FLUSHED_BLOCKS = 64;
 /** With this many runs awaiting a merge, merges no longer rest. Beyond it, writes are slowed down. */
 const BACKLOG_RUNS = 24;
@@ -107,6 +109,11 @@ export class BackgroundMerges {
       const outputs = await env.jobs.run(
         { kind: 'index-merge', subject, debt: () => this.debt },
         async (job) => {
+          const bytes = Math.min(MERGE_BUFFER_BYTES, 4 * sumOf(plan.segments, (segment) => segment.bytes));
+          // There is always room for a second merge, or writes would be slowed down for as long as a large one takes.
+          while (memory.account.usedBytes > Math.max(memory.account.limitBytes, 1.5 * MERGE_BUFFER_BYTES))
+            await job.wait(pause(env, MEMORY_POLL_MS));
+          memory.resize(bytes);
           const written = [];
           for (const place of plan.firstRun > 0 ? [set.host.positionOf] : set.placers())
             written.push(await this.write(job, plan, place, memory));
@@ -141,12 +148,20 @@ export class BackgroundMerges {
     this.running.get(plan)!.push(out);
     const flush = (): Promise<void> =>
       job.wait(this.log.putBlocks(this.owner.id, out.requireName(), out.output.splice(0)));
+    let stepMs: number | undefined;
     const rest = (): Promise<void> | undefined =>
-      out.output.length >= FLUSHED_BLOCKS
-        ? flush()
-        : job.yieldIfDue(job.debt >= 1 ? LOOP_BUDGET_MS : undefined);
-    const task = new Task(host, () => rest()?.then(checkOpen));
-    const output = await merge({ index, settings, task, out, memory }, plan, keys, place);
+      out.output.length >= FLUSHED_BLOCKS ? flush() : job.yieldIfDue(stepMs);
+    const resume = (): void => {
+      checkOpen();
+      stepMs = job.debt >= 1 ? LOOP_BUDGET_MS : undefined;
+    };
+    const task = new Task(host, () => rest()?.then(resume));
+    const output = await merge(
+      { index, settings, task, out, memory, random: host.env.random },
+      plan,
+      keys,
+      place,
+    );
     if (output !== undefined) await flush();
     return output;
   }

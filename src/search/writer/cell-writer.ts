@@ -3,7 +3,7 @@
  * and a query scans those whose centroids are nearest. Any other run has a single cell.
  */
 
-import { type Random, seededRandom } from '../../runtime/random.js';
+import type { Random } from '../../runtime/random.js';
 import { sliceOf } from '../../util/bytes.js';
 import { sumOf } from '../../util/lists.js';
 import type { VectorField } from '../index/definition.js';
@@ -170,9 +170,9 @@ class CellMerger {
 
   /** Returns undefined if too few vectors are left. */
   private async writeClusters(countMax: number): Promise<VectorSummary | undefined> {
-    const { task, memory, settings } = this.context;
+    const { task, memory, settings, random } = this.context;
     const { field } = this;
-    const random = seededRandom(countMax);
+
     const { sample, count, unassigned } = await this.sample(countMax, random);
     if (count < settings.clusteredVectorsMin) return undefined;
     const allocator = { grow: (bytes: number): void => memory.resize(memory.bytes + bytes) };

@@ -44,7 +44,7 @@ class TermLists {
   private readonly docs = new IntList();
 
   constructor(private readonly context: WriteContext) {
-    this.inverter = new Inverter(context.task.random.u32());
+    this.inverter = new Inverter(context.random.u32());
   }
 
   add(term: string, doc: number): void {

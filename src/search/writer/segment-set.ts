@@ -121,9 +121,14 @@ export class SegmentSet {
   private inMemory<Result>(write: (context: WriteContext) => Promise<Result>): Promise<Result> {
     const { index, settings, task } = this;
     const memory = new Reservation(this.host.env.memory.searchBuffer);
-    return write({ index, settings, task, memory, out: new RunWriter(settings.blockBytes) }).finally(() =>
-      memory.release(),
-    );
+    return write({
+      index,
+      settings,
+      task,
+      memory,
+      random: this.host.env.random,
+      out: new RunWriter(settings.blockBytes),
+    }).finally(() => memory.release());
   }
 
   /** Removes the keys that it finds from `sought`. */

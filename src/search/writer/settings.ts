@@ -1,6 +1,7 @@
 /** The sizes and delays of the index writer. Only the leader uses them, so they are not part of any format. */
 
 import type { Reservation } from '../../runtime/memory/account.js';
+import type { Random } from '../../runtime/random.js';
 import type { IndexSettings } from '../../slot/model/secondary-index.js';
 import type { IndexDefinition } from '../index/definition.js';
 import type { RunWriter } from '../storage/run-writer.js';
@@ -18,6 +19,7 @@ export interface WriteContext {
   readonly index: IndexDefinition;
   readonly settings: IndexSettings;
   readonly task: Task;
+  readonly random: Random;
   readonly out: RunWriter;
   readonly memory: Reservation;
 }

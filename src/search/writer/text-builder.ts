@@ -41,7 +41,7 @@ export class TextBuilder {
     private readonly fields: readonly number[],
     private readonly documents: readonly { readonly doc: number; readonly content: Content }[],
   ) {
-    this.inverter = new Inverter(context.task.random.u32());
+    this.inverter = new Inverter(context.random.u32());
     this.occurrences = this.inverter.newList();
     this.lengths = new Int32Array(documents.length);
     this.weightedLengths = new Float64Array(documents.length);
