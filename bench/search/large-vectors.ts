@@ -226,7 +226,11 @@ async function measureEvents(report: Report, cluster: TalusCluster, data: TopicV
   const timeUntilAnswer = async (name: string, event: () => Promise<number>): Promise<void> => {
     await sendWrites(cluster.port, 0, 1000, (at) => data.document(at));
     const [port, startMs] = [await event(), performance.now()];
-    await retry(() => search(port, data.queries[0]!), 60_000, 10);
+    const logFailure = (error: Error): never => {
+      report.detail(`${(performance.now() - startMs).toFixed(0)} ms after ${name}: ${error.message}`);
+      throw error;
+    };
+    await retry(() => search(port, data.queries[0]!).catch(logFailure), 60_000, 10);
     report.below(`first answer after ${name}`, performance.now() - startMs, 2000, 'ms');
   };
   const leader = busiestOf(await leadersBySlot(cluster.addresses[0]!, 1), cluster.clusterAddresses);

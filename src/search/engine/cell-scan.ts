@@ -68,10 +68,15 @@ export class CellScan implements EstimateSink {
       clustered[0]?.probedShare ?? 1,
       (SCANNED_PER_RESULT * results) / sumOf(clustered, ({ count }) => count),
     );
+    // Runs with one cell are scanned first. The more results they supply, the longer it takes to find a better one.
+    const headStart =
+      clustered.length === 0
+        ? 0
+        : patience * (sumOf(sources, ({ count }) => count) / sumOf(clustered, ({ count }) => count) - 1);
     for (let limit = (effort * minimum) / passingShare; queue.first !== undefined; ) {
       const source = queue.first;
       const share = source.probes / source.cells;
-      if (share >= limit && this.collector.threshold < Number.POSITIVE_INFINITY) return;
+      if (share >= limit + headStart && this.collector.threshold < Number.POSITIVE_INFINITY) return;
       if ((await this.scanNearestCell(source)) && source.cells > 1)
         limit = Math.max(limit, (share + 1 / clustered[0]!.cells) * (1 + patience));
       if (++source.probes === source.cells) queue.pop();
@@ -81,8 +86,9 @@ export class CellScan implements EstimateSink {
 
   add(doc: number, distance: number, error: number): void {
     const { segment, hidden, docs } = this.source;
-    if (hidden?.has(doc) || docs?.has(doc) === false) return;
-    if (this.collector.add(segment, doc, distance, error)) this.hasResult = true;
+    if (hidden?.has(doc)) return;
+    // A near vector that the filter rejects also shows that the scan has not yet left the results' radius.
+    if (docs?.has(doc) === false || this.collector.add(segment, doc, distance, error)) this.hasResult = true;
     this.threshold = this.collector.threshold;
   }
 

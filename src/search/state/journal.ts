@@ -8,10 +8,13 @@
 
 import { INDEX_RECORD, type IndexRecords } from '../../slot/model/secondary-index.js';
 import { ByteReader, ByteWriter, copyIfSmallSlice } from '../../util/bytes.js';
+import { cachedNames } from './records.js';
 
 const HEADER_BYTES = 6;
 const RECORD_BYTES = 512;
 const EMPTY_TAIL = Buffer.alloc(HEADER_BYTES);
+
+const tailNameOf = cachedNames((indexId) => `${INDEX_RECORD}/journal/${indexId}/`);
 
 export class Journal {
   /** The name of the last record. The others have their position appended to it. */
@@ -21,7 +24,7 @@ export class Journal {
     private readonly records: IndexRecords,
     indexId: number,
   ) {
-    this.tailName = `${INDEX_RECORD}/journal/${indexId}/`;
+    this.tailName = tailNameOf(indexId);
   }
 
   get end(): number {

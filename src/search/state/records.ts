@@ -8,7 +8,17 @@ import { decodeIndexRecord, decodeJsonRecord, type IndexRecord } from '../index/
 import type { Extent } from '../storage/segment.js';
 
 export const RUNS_RECORD = `${INDEX_RECORD}/runs`;
-const MANIFEST_PREFIX = `${INDEX_RECORD}/index/`;
+const CACHED_NAMES_MAX = 1024;
+const manifestNameOf = cachedNames((indexId) => `${INDEX_RECORD}/index/${indexId}`);
+
+/** Every write looks these records up, and V8 would hash a new string each time. */
+export function cachedNames(nameOf: (indexId: number) => string): (indexId: number) => string {
+  const names = new Map<number, string>();
+  return (indexId) => {
+    if (names.size > CACHED_NAMES_MAX) names.clear();
+    return names.get(indexId) ?? names.set(indexId, nameOf(indexId)).get(indexId)!;
+  };
+}
 
 export interface SegmentEntry extends Extent {
   readonly runs: readonly string[];
@@ -50,11 +60,11 @@ export function readIndexRecord(records: RecordReader): IndexRecord {
 
 /** An index without a manifest has only the postings of feature level 7. */
 export function readManifest(records: RecordReader, indexId: number): Manifest | undefined {
-  return decodeJsonRecord(records.internal(MANIFEST_PREFIX + indexId));
+  return decodeJsonRecord(records.internal(manifestNameOf(indexId)));
 }
 
 export function writeManifest(records: IndexRecords, indexId: number, manifest: Manifest | undefined): void {
-  records.putInternal(MANIFEST_PREFIX + indexId, manifest && fromLatin1(JSON.stringify(manifest)));
+  records.putInternal(manifestNameOf(indexId), manifest && fromLatin1(JSON.stringify(manifest)));
 }
 
 export function usesPostings(manifest: Manifest | undefined): boolean {

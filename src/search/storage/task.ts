@@ -13,7 +13,8 @@ import { blockRow, type Run } from './run.js';
 const WORK_PER_CHECK = 2048;
 const BLOCK_WORK = 512;
 /** A task keeps this many of the blocks that it has loaded, whatever the cache does. */
-const RECENT_BLOCKS = 64;
+const RECENT_BLOCKS = 256;
+const READ_AHEAD_BLOCKS = 12;
 
 /** It has no state, which saves capturing a stack trace each time. */
 const INTERRUPT = new Error('a step was interrupted outside its task');
@@ -21,7 +22,7 @@ const INTERRUPT = new Error('a step was interrupted outside its task');
 /** Returns a promise if the task must wait, and throws to cancel it. */
 export type Pause = () => Promise<void> | undefined;
 
-export type BlockSource = Pick<IndexHost, 'readNow' | 'read'>;
+export type BlockSource = Pick<IndexHost, 'readNow' | 'read' | 'readAhead'>;
 
 /** Returns a `Pause` that yields when the event loop is busy, but only after the caller has had a slice of its own. */
 export function timeSlices(env: Env, sliceMs: number): Pause {
@@ -127,9 +128,21 @@ export class Task {
     throw INTERRUPT;
   }
 
+  /** The second of two consecutive blocks brings the following ones along. */
   private async loadMissing([run, number]: readonly [Run, number]): Promise<void> {
     this.missing = undefined;
-    this.keep(run, number, await this.source.read(blockRow(run.name!, number)));
+    const isLoaded = (other: number): boolean =>
+      run.cached.has(other) || this.recent.get(run)?.has(other) === true;
+    const count = this.recent.get(run)?.has(number - 1) ? READ_AHEAD_BLOCKS : 0;
+    const ahead = Array.from({ length: count }, (_, at) => number + 1 + at).filter(
+      (other) => !isLoaded(other),
+    );
+    const [bytes, later = []] = await Promise.all([
+      this.source.read(blockRow(run.name!, number)),
+      ahead.length === 0 ? [] : this.source.readAhead?.(ahead.map((other) => blockRow(run.name!, other))),
+    ]);
+    this.keep(run, number, bytes);
+    for (const [at, block] of later.entries()) if (block !== undefined) this.keep(run, ahead[at]!, block);
     await this.pause();
   }
 

@@ -22,7 +22,7 @@ const MERGES_MAX = 2;
 const MEMORY_POLL_MS = 50;
 const FLUSHED_BLOCKS = 64;
 /** With this many runs awaiting a merge, merges no longer rest. Beyond it, writes are slowed down. */
-const BACKLOG_RUNS = 24;
+const BACKLOG_RUNS = 36;
 /** A split is waiting, and is often needed because the node is busy. */
 const DIVISION_DEBT = 0.8;
 export const DEBT_MAX = 1.8;

@@ -8,7 +8,7 @@ import { maxOf, sumOf } from '../../util/lists.js';
 import { straddles } from '../state/records.js';
 import type { Segment } from '../storage/segment.js';
 
-const RATIOS = { busy: 5, patches: 2, memory: 1, idle: 1 / 8 };
+const RATIOS = { busy: 9, patches: 2, memory: 1, idle: 1 / 8 };
 /** They bound the time and the disk space of one merge. */
 const SEGMENT_LIMITS = { bytes: 256 * 1024 * 1024, documents: 2 ** 21 };
 /** Added to the size of a stored run, because even a tiny one costs each query a lookup. */

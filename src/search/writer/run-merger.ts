@@ -140,8 +140,8 @@ function compareTerms(a: TermCursor, b: TermCursor): number {
 
 class SectionMerger {
   private readonly terms = new Heap<TermCursor>((a, b) => compareTerms(a, b) < 0);
-  /** The cursors that have entries of the current term. */
-  private readonly lists = new Heap<TermCursor>((a, b) => a.doc < b.doc);
+  /** The cursors that have entries of the current term, with the lowest document last. They are too few for a heap to pay off. */
+  private readonly lists: TermCursor[] = [];
   /** The cursors that have yet to move to their next term. */
   private readonly exhausted: TermCursor[];
   private readonly countsWords: boolean;
@@ -170,7 +170,7 @@ class SectionMerger {
 
   /** Returns the number of entries written. */
   async run(): Promise<number> {
-    await this.context.task.repeat(() => (this.lists.items.length > 0 ? this.copyEntry() : this.startTerm()));
+    await this.context.task.repeat(() => (this.lists.length > 0 ? this.copyEntry() : this.startTerm()));
     this.context.out.endSection(this.section);
     return this.entries;
   }
@@ -180,7 +180,7 @@ class SectionMerger {
       lists,
       context: { out },
     } = this;
-    const cursor = lists.first!;
+    const cursor = lists[lists.length - 1]!;
     const { list } = cursor;
     if (cursor.doc >= 0) {
       if (this.countsWords) out.header.words += list.payload().varint();
@@ -193,9 +193,11 @@ class SectionMerger {
     if (doc === END) this.exhausted.push(lists.pop()!);
     else {
       cursor.doc = renumber(cursor, doc);
-      lists.replaceFirst(cursor);
+      let at = lists.length - 1;
+      for (; at > 0 && lists[at - 1]!.doc < cursor.doc; at--) lists[at] = lists[at - 1]!;
+      lists[at] = cursor;
     }
-    if (lists.items.length === 0) out.endTerm(cursor.dictionary.bytes, cursor.termFrom, cursor.termTo);
+    if (lists.length === 0) out.endTerm(cursor.dictionary.bytes, cursor.termFrom, cursor.termTo);
     return true;
   }
 

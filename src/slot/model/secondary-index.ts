@@ -192,6 +192,8 @@ export interface IndexHost extends PostingReader {
   hasExpiredData(nowMs: number): boolean;
   /** Reads a row that exists and does not change. */
   read(row: string): Promise<Buffer>;
+  /** Reads rows that may be needed soon. Any that are not in the engine, or cannot be read, are undefined. */
+  readAhead?(rows: readonly string[]): Promise<readonly (Buffer | undefined)[]>;
   /** Like `read`. Returns undefined if that might block the event loop. */
   readNow(row: string): Buffer | undefined;
   /** Calls `read` on the current state, and again after each page fault. `names` are keys that it is going to read. */

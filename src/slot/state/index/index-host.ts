@@ -80,6 +80,12 @@ export class SlotIndexHost extends SlotPostingReader implements IndexHost {
     }
   }
 
+  async readAhead(rows: readonly string[]): Promise<readonly (Buffer | undefined)[]> {
+    const { engine, stateId } = this.slot.state;
+    const values = await engine.getMany(rows.map((row) => postingKey(stateId, row))).catch(() => []);
+    return values.map((value) => value && copyIfSmallSlice(value));
+  }
+
   readNow(row: string): Buffer | undefined {
     const { state, env, shared } = this.slot;
     const { inlineReads } = shared.pool;
