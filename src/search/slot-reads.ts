@@ -48,6 +48,7 @@ export async function answerRead(reader: TaskReader, message: SlotRead): Promise
   } catch (error) {
     if (error instanceof CommandError || error instanceof OutOfMemory)
       return toReply({ error: error.message });
+    if (error instanceof RangeError) return toReply({ error: `ERR the search failed: ${error.message}` });
     throw error;
   }
 }

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { NEW_PASS, type RowCursor } from '../../src/cluster/consistency.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { digestRange, type RangeDigest } from '../../src/node/consistency/digest.js';
-import { readRegistry } from '../../src/search/state/records.js';
+import { readBlockCount, storedRuns } from '../../src/search/state/records.js';
 import { INDEX_SETTINGS } from '../../src/search/writer/settings.js';
 import { postingRange } from '../../src/slot/model/secondary-index.js';
 import { StateRecords } from '../../src/slot/state/index/index-reader.js';
@@ -69,7 +69,7 @@ test('the digest is the same before and after a checkpoint, and changes with any
     const rows = await settle(readAllRows(engine, postingRange(state.stateId)));
     assert.equal(
       rows.length,
-      sumOf(Object.values(readRegistry(new StateRecords(state)).runs), (blocks) => blocks),
+      sumOf(storedRuns(new StateRecords(state)), (run) => readBlockCount(new StateRecords(state), run)),
     );
     const write = (change: EngineWrite): Promise<void> => settle(engine.write([change], { sync: true }));
     for (const [key, value] of [rows[0]!, rows.at(-1)!]) {

@@ -1,13 +1,15 @@
 /** Reads the indexes of a simulated cluster from its stored rows, without the help of any leader's memory. */
+
 import assert from 'node:assert/strict';
 import { decodeMessage } from '../../src/search/messages.js';
 import { Journal } from '../../src/search/state/journal.js';
 import {
   committedSegments,
+  readBlockCount,
   readIndexRecord,
   readManifest,
-  readRegistry,
   type SegmentEntry,
+  storedRuns,
 } from '../../src/search/state/records.js';
 import { forEachInList } from '../../src/search/storage/list-reader.js';
 import { blockRow, Run } from '../../src/search/storage/run.js';
@@ -41,10 +43,10 @@ export async function checkStoredSegments(sim: SimCluster, expectedKeys: Iterabl
   let rowCount = 0;
   for (const [groupId, rows] of await compareReplicas(sim)) {
     const records = recordsOf(sim, groupId);
-    const [segments, { runs }] = [committedSegments(records), readRegistry(records)];
-    assert.deepEqual(Object.keys(runs).sort(), segments.flatMap((segment) => segment.runs).sort());
-    const blocks = Object.entries(runs).flatMap(([name, count]) =>
-      range(count).map((number) => hexKeyOf(blockRow(name, number))),
+    const [segments, runs] = [committedSegments(records), storedRuns(records)];
+    assert.deepEqual(runs, segments.flatMap((segment) => segment.runs).sort());
+    const blocks = runs.flatMap((name) =>
+      range(readBlockCount(records, name)).map((number) => hexKeyOf(blockRow(name, number))),
     );
     assert.deepEqual(
       [...rows.keys()].filter((key) => key.startsWith(POSTING_AREA_HEX)),

@@ -5,7 +5,7 @@
  * the expiry rows are derived from the keys that are kept, and the postings of the others are left out.
  */
 
-import { RUNS_RECORD } from '../../search/state/records.js';
+import { storedRuns, writeBlockCount } from '../../search/state/records.js';
 import { onSalvage } from '../../search/state/transitions.js';
 import {
   expiryKey,
@@ -105,7 +105,8 @@ export class StateCopy {
         this.reportedKeys.length < REINDEXED_KEYS_MAX &&
         (await this.copyPostings());
       if (!isComplete) summary.problems.push('the search indexes are rebuilt when the node starts');
-      if (handover !== undefined) internal.delete(RUNS_RECORD);
+      if (handover !== undefined)
+        for (const run of storedRuns(recordsIn(internal))) writeBlockCount(recordsIn(internal), run, 0);
       if (!isComplete || hasLosses(summary))
         onSalvage(recordsIn(internal), isComplete ? this.reportedKeys : undefined, pendingRequests);
     }

@@ -122,6 +122,7 @@ async function deleteDocuments(coordinator: Coordinator, name: string): Promise<
     });
     // Clients may keep adding documents, so the first count limits the loop.
     remaining ??= total;
+    coordinator.memory.release();
     const replies = await Promise.all(
       hits.map(({ key }) => coordinator.table.execute(toArgs('unlink', fromLatin1(key)))),
     );

@@ -2,9 +2,9 @@
 
 import { maxOf, sumOf } from '../../util/lists.js';
 import { type Field, findField, type IndexDefinition } from '../index/definition.js';
-import { hasColumn, sortValueOf } from '../index/field-values.js';
+import { hasColumn } from '../index/field-values.js';
 import type { Hit, QueryResult, SlotQuery } from '../messages.js';
-import { checkResultSize, HIT_BYTES, loadedBytes, loadHit } from '../query/loading.js';
+import { checkResultSize, HIT_BYTES, loadedBytes, loadHit, loadSortPrefix } from '../query/loading.js';
 import { type HitOrder, hitOrder } from '../query/ordering.js';
 import type { Knn, Query } from '../query/syntax.js';
 import { END, type ListReader } from '../storage/list-reader.js';
@@ -17,7 +17,7 @@ import { type Matches, planMatches } from './planner.js';
 import type { Projection, Snapshot } from './snapshot.js';
 import { SortedWalk } from './sorted-walk.js';
 
-const SORTED_PER_BATCH = 1024;
+const SORTED_PER_BATCH = 256;
 
 export function projectionOf(index: IndexDefinition, request: SlotQuery, { hasVectors }: Query): Projection {
   const sorted = request.sortBy && findField(index, request.sortBy.name);
@@ -209,11 +209,13 @@ export class HitSearch {
           ? undefined
           : await snapshot.readDocuments(
               batch.map(({ key }) => key),
-              (document) => sortValueOf(sortField, document.get(sortField.identifier)),
+              (document) => loadSortPrefix(sortField, document),
             );
-      await task.forEach(batch, (hit, at) =>
-        top.add(values === undefined ? hit : { ...hit, sortValue: values[at] }),
-      );
+      await task.forEach(batch, (hit, at) => {
+        const [{ worst }, sortValue] = [top, values === undefined ? hit.sortValue : values[at]];
+        if (top.add(values === undefined ? hit : { ...hit, sortValue }))
+          snapshot.memory.grow((sortValue?.length ?? 0) - (worst?.sortValue?.length ?? 0));
+      });
       count += batch.length;
     }
     return count;

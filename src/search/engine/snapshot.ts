@@ -13,7 +13,7 @@ import type { Segment, Statistics } from '../storage/segment.js';
 import { type Pause, Task } from '../storage/task.js';
 import type { IndexWriter, SnapshotHolder } from '../writer/index-writer.js';
 
-const DOCUMENTS_PER_BATCH = 64;
+const DOCUMENTS_PER_BATCH = 16;
 const SAVED_DOCUMENT_BYTES = 200;
 /** A larger document is saved only once the query is known to need it. */
 const SPECULATIVE_BYTES_MAX = 64 * 1024;
@@ -108,7 +108,8 @@ export class Snapshot implements SnapshotHolder {
     const { projection, memory, saved } = this;
     if (projection === undefined || saved.has(key)) return;
     const document = openIndexedDocument(this.index, slot.viewBeforeWrite(key, this.execution.nowMs)!, key);
-    const bytes = slot.sizeOf(key);
+    const { identifiers, hasContent, hasVectors } = projection;
+    const bytes = identifiers.length > 0 || hasContent || hasVectors ? slot.sizeOf(key) : 0;
     const fits =
       (bytes <= SPECULATIVE_BYTES_MAX || this.savesLargeDocuments) && memory.account.hasRoom(bytes);
     saved.set(key, document === undefined ? 'expired' : fits ? detach(document, projection) : 'lost');

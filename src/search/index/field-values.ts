@@ -53,13 +53,14 @@ export function normalizeTag({ flags }: TagField, tag: string): string {
   return flags.includes('CASESENSITIVE') ? tag : foldCase(tag);
 }
 
-export function tagsOf(field: TagField, value: string): readonly string[] {
-  const tags: string[] = [];
-  for (const part of field.separator === '' ? [value] : value.split(field.separator)) {
-    const tag = trimSpaces(part);
-    if (tag !== '' || field.flags.includes('INDEXEMPTY')) tags.push(normalizeTag(field, tag));
+export function* tagsOf(field: TagField, value: string): Iterable<string> {
+  for (let from = 0; from <= value.length; ) {
+    const separatorAt = field.separator === '' ? -1 : value.indexOf(field.separator, from);
+    const to = separatorAt < 0 ? value.length : separatorAt;
+    const tag = trimSpaces(value.slice(from, to));
+    if (tag !== '' || field.flags.includes('INDEXEMPTY')) yield normalizeTag(field, tag);
+    from = to + 1;
   }
-  return tags;
 }
 
 export function parsePoint(text: string): readonly [longitude: number, latitude: number] | undefined {

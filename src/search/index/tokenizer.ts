@@ -25,7 +25,11 @@ const UNSPACED =
 const WIDE_PUNCTUATION =
   '\u2014-\u2026\u3000-\u3004\u3008-\u303f\u30fb\uff01-\uff0f\uff1a-\uff20\uff3b-\uff40\uff5b-\uff65';
 const HAS_UNSPACED = new RegExp(`[${UNSPACED}\u3000-\u303f\uff01-\uff65]`, 'u');
-const PIECE = new RegExp(`([${UNSPACED}])(?=([${UNSPACED}]?))|[^${UNSPACED}${WIDE_PUNCTUATION}]+`, 'gu');
+/** An unbounded repetition would overflow V8's stack on a word of several megabytes. */
+const PIECE = new RegExp(
+  `([${UNSPACED}])(?=([${UNSPACED}]?))|[^${UNSPACED}${WIDE_PUNCTUATION}]{1,4096}`,
+  'gu',
+);
 
 export function foldCase(bytes: string): string {
   if (isAscii(bytes)) return bytes.toLowerCase();

@@ -3,11 +3,13 @@
 import { isBefore, type Position } from '../../slot/model/position.js';
 import { INDEX_RECORD, type IndexRecords } from '../../slot/model/secondary-index.js';
 import type { ScanPosition } from '../../slot/model/txn.js';
-import { fromLatin1 } from '../../util/bytes.js';
+import { copyIfSmallSlice, fromLatin1 } from '../../util/bytes.js';
 import { decodeIndexRecord, decodeJsonRecord, type IndexRecord } from '../index/catalog.js';
 import type { Extent } from '../storage/segment.js';
 
-export const RUNS_RECORD = `${INDEX_RECORD}/runs`;
+/** Holds the next run id. Each run has its number of blocks in a record whose name starts with this one's. */
+const RUNS_RECORD = `${INDEX_RECORD}/runs`;
+const RUN_PREFIX = `${RUNS_RECORD}/`;
 const CACHED_NAMES_MAX = 1024;
 const manifestNameOf = cachedNames((indexId) => `${INDEX_RECORD}/index/${indexId}`);
 
@@ -42,17 +44,9 @@ export interface Manifest {
   readonly legacy?: 'serving' | 'garbage' | undefined;
 }
 
-/** Lists every run that has rows, including those that are incomplete or no longer used. */
-export interface RunRegistry {
-  readonly nextId: number;
-  /** The number of blocks, by the run's name. */
-  readonly runs: Readonly<Record<string, number>>;
-}
-
 export type RecordReader = Pick<IndexRecords, 'internal' | 'internalNames'>;
 
 export const NEW_SCAN: ScanProgress = { done: 0 };
-const NO_RUNS: RunRegistry = { nextId: 1, runs: {} };
 
 export function readIndexRecord(records: RecordReader): IndexRecord {
   return decodeIndexRecord(records.internal(INDEX_RECORD));
@@ -71,13 +65,28 @@ export function usesPostings(manifest: Manifest | undefined): boolean {
   return manifest === undefined || manifest.legacy === 'serving';
 }
 
-export function readRegistry(records: RecordReader): RunRegistry {
-  return decodeJsonRecord(records.internal(RUNS_RECORD)) ?? NO_RUNS;
+export function readNextRunId(records: RecordReader): number {
+  return decodeJsonRecord(records.internal(RUNS_RECORD)) ?? 1;
 }
 
-export function writeRegistry(records: IndexRecords, registry: RunRegistry): void {
-  if (registry.nextId > NO_RUNS.nextId)
-    records.putInternal(RUNS_RECORD, fromLatin1(JSON.stringify(registry)));
+export function raiseNextRunId(records: IndexRecords, nextId: number): void {
+  if (nextId > readNextRunId(records)) records.putInternal(RUNS_RECORD, fromLatin1(String(nextId)));
+}
+
+export function readBlockCount(records: RecordReader, run: string): number {
+  return decodeJsonRecord(records.internal(RUN_PREFIX + run)) ?? 0;
+}
+
+export function writeBlockCount(records: IndexRecords, run: string, count: number): void {
+  records.putInternal(
+    RUN_PREFIX + run,
+    count === 0 ? undefined : copyIfSmallSlice(fromLatin1(String(count))),
+  );
+}
+
+/** Lists every run that has rows, including those that are incomplete or no longer used. */
+export function storedRuns(records: RecordReader): readonly string[] {
+  return records.internalNames(RUN_PREFIX).map((name) => name.slice(RUN_PREFIX.length));
 }
 
 export function committedSegments(records: RecordReader): readonly SegmentEntry[] {

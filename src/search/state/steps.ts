@@ -12,11 +12,12 @@ import { Journal } from './journal.js';
 import {
   committedSegments,
   type Manifest,
+  raiseNextRunId,
+  readBlockCount,
   readIndexRecord,
   readManifest,
-  readRegistry,
+  writeBlockCount,
   writeManifest,
-  writeRegistry,
 } from './records.js';
 import { restartIndex, writeIndexRecord } from './transitions.js';
 
@@ -57,16 +58,14 @@ function putBlocks(
   data: ByteReader,
 ): void {
   invariant(slot.ownsKey(anchorOf(run)), 'an index run belongs to another slot');
-  const { nextId, runs } = readRegistry(slot);
+
   for (const [number, length] of blocks) slot.putRow(blockRow(run, number), data.raw(length));
   const count = maxOf(
     blocks.map(([number]) => number + 1),
-    runs[run] ?? 0,
+    readBlockCount(slot, run),
   );
-  writeRegistry(slot, {
-    nextId: Math.max(nextId, Number.parseInt(run, 10) + 1),
-    runs: { ...runs, [run]: count },
-  });
+  writeBlockCount(slot, run, count);
+  raiseNextRunId(slot, Number.parseInt(run, 10) + 1);
 }
 
 function commit(
@@ -74,9 +73,8 @@ function commit(
   manifest: Manifest,
   { indexId, segments, journalFrom, scan }: SegmentStep & { kind: 'commit' },
 ): void {
-  const stored = readRegistry(slot).runs;
   invariant(
-    segments.every(({ runs }) => runs.every((name) => name in stored)),
+    segments.every(({ runs }) => runs.every((name) => readBlockCount(slot, name) > 0)),
     'an index commit lists a run that is not stored',
     { indexId },
   );
@@ -94,14 +92,11 @@ function commit(
 
 function dropRuns(slot: IndexedState, names: readonly string[]): void {
   const used = new Set(committedSegments(slot).flatMap(({ runs }) => runs));
-  const registry = readRegistry(slot);
-  const runs: Record<string, number> = { ...registry.runs };
   let allowance = BLOCKS_PER_DROP;
   for (const name of names) {
-    if (used.has(name) || !(name in runs)) continue;
-    for (; runs[name]! > 0 && allowance > 0; allowance--)
-      slot.putRow(blockRow(name, --runs[name]!), undefined);
-    if (runs[name] === 0) delete runs[name];
+    if (used.has(name)) continue;
+    let count = readBlockCount(slot, name);
+    for (; count > 0 && allowance > 0; allowance--) slot.putRow(blockRow(name, --count), undefined);
+    writeBlockCount(slot, name, count);
   }
-  writeRegistry(slot, { ...registry, runs });
 }

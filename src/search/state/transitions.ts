@@ -17,14 +17,17 @@ import { Journal } from './journal.js';
 import {
   type Manifest,
   NEW_SCAN,
+  raiseNextRunId,
+  readBlockCount,
   readIndexRecord,
   readManifest,
-  readRegistry,
+  readNextRunId,
   type ScanProgress,
+  storedRuns,
   straddles,
   usesPostings,
+  writeBlockCount,
   writeManifest,
-  writeRegistry,
 } from './records.js';
 
 export function emptyManifest(epoch: number): Manifest {
@@ -118,11 +121,7 @@ export function onSplit(records: IndexRecords, half: Interval): void {
       scan: isComplete ? manifest.scan : scanOf(index),
     });
   }
-  const { nextId, runs } = readRegistry(records);
-  writeRegistry(records, {
-    nextId,
-    runs: Object.fromEntries(Object.entries(runs).filter(([name]) => isOwn(anchorOf(name)))),
-  });
+  for (const run of storedRuns(records)) if (!isOwn(anchorOf(run))) writeBlockCount(records, run, 0);
 }
 
 /** The merged slot takes the newer catalog and the segments of both halves, and restarts any backfill that either needs. */
@@ -151,8 +150,8 @@ export function onMerge(target: IndexRecords, source: IndexRecords): void {
       legacy: both.every(usesPostings) ? 'serving' : leftover,
     });
   }
-  const [a, b] = [readRegistry(target), readRegistry(source)];
-  writeRegistry(target, { nextId: Math.max(a.nextId, b.nextId), runs: { ...a.runs, ...b.runs } });
+  raiseNextRunId(target, readNextRunId(source));
+  for (const run of storedRuns(source)) writeBlockCount(target, run, readBlockCount(source, run));
   writeIndexRecord(target, record);
 }
 

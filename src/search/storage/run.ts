@@ -56,7 +56,7 @@ export interface RunHeader {
   bytes: number;
 }
 
-/** A stored run's name is its decimal id, a colon, and the key of one of its documents, which decides where its rows belong. */
+/** A stored run's name is its decimal id, a colon, and its segment's anchor, which decides where its rows belong. */
 export function anchorOf(runName: string): string {
   return runName.slice(runName.indexOf(':') + 1);
 }

@@ -25,7 +25,7 @@ interface Mask {
 
 /** Where a segment's keys are in the table. */
 export interface Extent {
-  /** One of the keys, which names the segment's runs. */
+  /** A key at the position of one of the documents, which names the segment's runs. */
   readonly anchor: string;
   readonly first: Position;
   /** Inclusive. */

@@ -9,6 +9,7 @@ import { Reservation } from '../../runtime/memory/account.js';
 import type { Position } from '../../slot/model/position.js';
 import { type IndexedState, type IndexHost, StateReplaced } from '../../slot/model/secondary-index.js';
 import { coversKey, type IndexDefinition } from '../index/definition.js';
+import type { QueryLimiter } from '../query-limiter.js';
 import { Journal } from '../state/journal.js';
 import {
   type Manifest,
@@ -34,6 +35,8 @@ const BYTES_PER_STEP = 512 * 1024;
 const BATCHES_MAX = 2;
 /** A new leader reads a document for each entry of the journal, even if the write changed nothing in the index. */
 const COST_PER_JOURNAL_BYTE = 16;
+/** A split that has not asked for this long has been abandoned. */
+const BOUNDARY_MS = 120_000;
 const SCAN_JOB = { kind: 'indexing', urgentAfterMs: 60_000 } as const;
 
 /** A running query. */
@@ -47,6 +50,7 @@ export interface SnapshotHolder {
 export interface WriterOwner {
   readonly host: IndexHost;
   readonly log: StepLog;
+  readonly commits: Pick<QueryLimiter, 'run'>;
   collectGarbage(): void;
   onWriterFailed(writer: IndexWriter, error: unknown): void;
 }
@@ -74,6 +78,7 @@ export class IndexWriter implements MergeOwner {
   private committingSegments: readonly Segment[] = [];
   private isCommitWanted = false;
   private timer: Timer | undefined;
+  private boundaryUntilMs = 0;
   private hasRecentWrites = false;
 
   constructor(
@@ -122,6 +127,7 @@ export class IndexWriter implements MergeOwner {
   /** Works toward segments that are all on one side of a split key. Returns true once they are. */
   divideAt(boundary: Position): boolean {
     this.set.boundary = boundary;
+    this.boundaryUntilMs = this.host.env.monotonicMs() + BOUNDARY_MS;
     this.merges.startDue();
     return ![...this.set.segments, ...this.committingSegments].some(({ extent }) =>
       straddles(extent, boundary),
@@ -253,6 +259,7 @@ export class IndexWriter implements MergeOwner {
     const { committed } = this;
     this.hasRecentWrites = false;
     this.timer = this.host.env.after(this.set.settings.commitDelayMs, () => {
+      if (this.host.env.monotonicMs() > this.boundaryUntilMs) this.set.boundary = undefined;
       const hasWork = this.fill > 0 || this.scan !== undefined;
       if (hasWork && this.committed === committed && this.committing === undefined) void this.commit();
       if (this.hasRecentWrites || hasWork) return this.startTimer();
@@ -274,7 +281,7 @@ export class IndexWriter implements MergeOwner {
   }
 
   private async runCommit(): Promise<void> {
-    const { set, changes, owner, id } = this;
+    const { owner } = this;
     const { env, subject } = this.host;
     // Like a checkpoint, a commit is never paced. The job only turns its backlog into backpressure.
     const job = env.jobs.open({
@@ -284,39 +291,42 @@ export class IndexWriter implements MergeOwner {
     });
     try {
       await this.ready;
-      this.isCommitWanted = false;
-      const [batch, journalFrom, bytes, scan] = [
-        changes.take(),
-        this.journal.end,
-        changes.totalBytes,
-        this.scan,
-      ];
-      await set.exclusive(async () => {
-        await set.refresh(batch, true);
-        this.committingSegments = set.segments;
-        for (const { runs, extent } of set.segments)
-          for (const run of runs) run.name ??= owner.log.nameRun(extent.anchor);
-        this.trackRuns();
-      });
-      const unstored = this.committingSegments
-        .flatMap(({ runs }) => runs)
-        .filter(({ isStored }) => !isStored);
-      await Promise.all(
-        unstored.map(({ name, blocks }) => owner.log.putBlocks(id, name!, [...blocks!.entries()])),
-      );
-      const segments = this.committingSegments.map(({ extent, runs }) => ({
-        ...extent,
-        runs: runs.map(({ name }) => name!),
-      }));
-      await owner.log.append({ kind: 'commit', ...id, segments, journalFrom, scan }, set.checkOpen);
-      this.checkOpen();
-      for (const run of unstored) run.blocks = undefined;
-      [this.committed, this.committingSegments] = [{ journalFrom, bytes }, []];
+      await owner.commits.run(() => this.storeChanges());
     } finally {
       job.end();
     }
     this.memory.resize(this.uncommittedBytes);
     this.merges.startDue();
     owner.collectGarbage();
+  }
+
+  private async storeChanges(): Promise<void> {
+    const { set, changes, owner, id } = this;
+    this.isCommitWanted = false;
+    const [batch, journalFrom, bytes, scan] = [
+      changes.take(),
+      this.journal.end,
+      changes.totalBytes,
+      this.scan,
+    ];
+    await set.exclusive(async () => {
+      await set.refresh(batch, true);
+      this.committingSegments = set.segments;
+      for (const { runs, extent } of set.segments)
+        for (const run of runs) run.name ??= owner.log.nameRun(extent.anchor);
+      this.trackRuns();
+    });
+    const unstored = this.committingSegments.flatMap(({ runs }) => runs).filter(({ isStored }) => !isStored);
+    await Promise.all(
+      unstored.map(({ name, blocks }) => owner.log.putBlocks(id, name!, [...blocks!.entries()])),
+    );
+    const segments = this.committingSegments.map(({ extent, runs }) => ({
+      ...extent,
+      runs: runs.map(({ name }) => name!),
+    }));
+    await owner.log.append({ kind: 'commit', ...id, segments, journalFrom, scan }, set.checkOpen);
+    this.checkOpen();
+    for (const run of unstored) run.blocks = undefined;
+    [this.committed, this.committingSegments] = [{ journalFrom, bytes }, []];
   }
 }

@@ -1,6 +1,13 @@
 /** Builds a base or a patch from documents in memory. */
 
-import { maxPosition, minPosition, type Position } from '../../slot/model/position.js';
+import { borrowKey } from '../../slot/model/key-encoding.js';
+import {
+  isByName,
+  maxPosition,
+  minPosition,
+  type Position,
+  positionOfKey,
+} from '../../slot/model/position.js';
 import { invariant } from '../../util/assert.js';
 import { parseNumber } from '../arguments.js';
 import type { Field } from '../index/definition.js';
@@ -36,6 +43,7 @@ export interface RunEntry extends Change {
 
 type LiveEntry = RunEntry & { readonly content: Content };
 
+const ANCHOR_BYTES_MAX = 512;
 const DOUBLE = Buffer.alloc(8);
 
 /** Collects the lists of one section. */
@@ -148,8 +156,8 @@ function writeDocs(out: RunWriter, section: SectionName, entries: readonly RunEn
   out.endSection(section);
 }
 
-function termsOf(field: Field, value: string): readonly string[] {
-  if (field.type === 'TAG') return tagsOf(field, value).map(truncateTerm);
+function termsOf(field: Field, value: string): Iterable<string> {
+  if (field.type === 'TAG') return tagsOf(field, value);
   if (field.type === 'NUMERIC') return [encodeNumber(parseNumber(value)!)];
   const [longitude, latitude] = parsePoint(value)!;
   return [encodeNumber(latitude) + encodeNumber(longitude)];
@@ -162,12 +170,15 @@ async function writeTerms(
 ): Promise<void> {
   const { index, task } = context;
   const lists = new TermLists(context);
-  await task.forEach(entries, (entry) => {
-    for (const value of valuesIn(index, entry.content, number)) {
-      for (const term of termsOf(index.fields[number]!, value)) lists.add(term, entry.doc);
-      task.spend(value.length);
-    }
-  });
+  // A single document can have very many tags, so the steps count terms.
+  function* addAll(): Generator<undefined> {
+    for (const { doc, content } of entries)
+      for (const value of valuesIn(index, content, number))
+        for (const term of termsOf(index.fields[number]!, value))
+          yield void lists.add(truncateTerm(term), doc);
+  }
+  const steps = addAll();
+  await task.repeat(() => steps.next().done !== true);
   await lists.write(`${number}/terms`);
 }
 
@@ -212,7 +223,7 @@ export class KeyWriter {
     const { out } = this;
     invariant(key !== this.lastKey, 'a segment has two documents with the same key');
     this.lastKey = key;
-    this.extent ??= { anchor: key, first: position, last: position };
+    this.extent ??= { anchor: shortKeyAt(key, position), first: position, last: position };
     const { extent } = this;
     if (key.length < extent.anchor.length) extent.anchor = key;
     extent.first = minPosition(extent.first, position);
@@ -221,4 +232,12 @@ export class KeyWriter {
     out.addScratch(out.header.documents);
     return out.header.documents++;
   }
+}
+
+/** The anchor is part of the name of every row, so a long key is replaced by another one at the same position. */
+function shortKeyAt(key: string, position: Position): string {
+  if (isByName(position)) return position;
+  if (key.length <= ANCHOR_BYTES_MAX) return key;
+  for (let number = 0; ; number++)
+    if (positionOfKey(borrowKey(String(number)), false) === position) return String(number);
 }

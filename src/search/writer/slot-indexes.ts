@@ -1,30 +1,29 @@
 /** The index writers of a slot that this node leads. They are discarded with the slot's state, or when leadership ends. */
 
-import { yieldToEventLoop } from '../../runtime/env.js';
+import { type Timer, yieldToEventLoop } from '../../runtime/env.js';
 import type { Position } from '../../slot/model/position.js';
 import type { DerivedIndex, IndexHost, PostingReader } from '../../slot/model/secondary-index.js';
 import type { IndexRecord } from '../index/catalog.js';
-import {
-  committedSegments,
-  readIndexRecord,
-  readManifest,
-  readRegistry,
-  straddles,
-} from '../state/records.js';
+import { QueryLimiter } from '../query-limiter.js';
+import { committedSegments, readIndexRecord, readManifest, storedRuns, straddles } from '../state/records.js';
 import { IndexWriter, type WriterOwner } from './index-writer.js';
+import { INDEX_SETTINGS } from './settings.js';
 import { StepLog } from './step-log.js';
 
 const NAME = 'writers';
+/** Their steps overtake the clients' writes, so hundreds of indexes must not commit at once. */
+const COMMITS_MAX = 4;
 const REOPEN_DELAY_MS = 1000;
 
 export class SlotIndexes implements DerivedIndex, WriterOwner {
   readonly log: StepLog;
+  readonly commits: QueryLimiter;
   private readonly writers = new Map<number, IndexWriter>();
   /** The indexes of feature level 7 whose rebuild has been proposed. */
   private readonly rebuilt = new Set<number>();
   /** The record with which the writers agree. */
   private record: IndexRecord | undefined;
-  private isCollecting = false;
+  private collection: Timer | undefined;
   private isClosed = false;
 
   static find({ derived }: Pick<PostingReader, 'derived'>): SlotIndexes | undefined {
@@ -38,6 +37,7 @@ export class SlotIndexes implements DerivedIndex, WriterOwner {
 
   private constructor(readonly host: IndexHost) {
     this.log = new StepLog(host);
+    this.commits = new QueryLimiter(host.env, COMMITS_MAX);
   }
 
   /** Opens a writer for each index, and closes those whose index was altered or dropped. */
@@ -79,15 +79,16 @@ export class SlotIndexes implements DerivedIndex, WriterOwner {
   }
 
   collectGarbage(): void {
-    if (this.isCollecting || this.isClosed || this.garbage.length === 0) return;
-    this.isCollecting = true;
+    if (this.collection !== undefined || this.isClosed) return;
+
     const collect = async (): Promise<void> => {
       for (let runs = this.garbage; runs.length > 0; runs = this.garbage)
         await this.log.append({ kind: 'dropRuns', runs });
-      this.isCollecting = false;
+      this.collection = undefined;
     };
-    // This may be called while an entry is applied.
-    yieldToEventLoop(this.host.env).then(collect).catch(this.host.onFailed);
+    // Finding the garbage visits every index, so one pass serves many commits.
+    const { env, settings = INDEX_SETTINGS, onFailed } = this.host;
+    this.collection = env.after(settings.commitDelayMs / 4, () => void collect().catch(onFailed));
   }
 
   onWriterFailed(writer: IndexWriter, error: unknown): void {
@@ -102,6 +103,7 @@ export class SlotIndexes implements DerivedIndex, WriterOwner {
 
   close(): void {
     this.isClosed = true;
+    this.collection?.cancel();
     this.log.close();
     for (const writer of this.writers.values()) writer.close();
   }
@@ -121,6 +123,6 @@ export class SlotIndexes implements DerivedIndex, WriterOwner {
         .flatMap((writer) => writer.retainUsedRuns())
         .concat(committedSegments(records).flatMap(({ runs }) => runs)),
     );
-    return Object.keys(readRegistry(records).runs).filter((name) => !used.has(name));
+    return storedRuns(records).filter((name) => !used.has(name));
   }
 }

@@ -3,7 +3,7 @@
 import { pause } from '../../runtime/env.js';
 import type { IndexHost } from '../../slot/model/secondary-index.js';
 import { fromLatin1 } from '../../util/bytes.js';
-import { readRegistry } from '../state/records.js';
+import { readNextRunId } from '../state/records.js';
 import type { SegmentStep, WriterId } from '../state/steps.js';
 
 const RETRY_MS = 20;
@@ -17,7 +17,7 @@ export class StepLog {
 
   constructor(private readonly host: IndexHost) {
     this.nextTag = host.env.random.u32();
-    this.nextRunId = readRegistry(host.records).nextId;
+    this.nextRunId = readNextRunId(host.records);
   }
 
   nameRun(anchor: string): string {

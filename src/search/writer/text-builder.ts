@@ -11,7 +11,7 @@ import { IntList, Inverter } from './inverter.js';
 import type { WriteContext } from './settings.js';
 
 /** Fuzzy and wildcard patterns can match a Chinese or Japanese word only as a whole, so a short one is indexed that way too. */
-const WHOLE_WORD_BYTES_MAX = 24;
+const WHOLE_WORD_BYTES_MAX = 48;
 
 /** Further occurrences of a word in one document are dropped, so that its entry fits into the log. */
 const POSITION_BYTES_MAX = 1024 * 1024;

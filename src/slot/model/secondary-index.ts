@@ -185,7 +185,7 @@ export interface IndexHost extends PostingReader {
   readonly keyCount: number;
   readonly isDiskLow: boolean;
   readonly positionOf: (name: string) => Position;
-  /** Reports corruption, ignores `StateReplaced`, and treats any other error as fatal. */
+  /** Reports corruption and a `RangeError`, ignores `StateReplaced`, and treats any other error as fatal. */
   readonly onFailed: (error: unknown) => void;
   /** Throws `StateReplaced` if `derived` has been discarded. */
   checkState(): void;

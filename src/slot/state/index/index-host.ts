@@ -6,7 +6,7 @@ import { CorruptionError } from '../../../storage/corruption.js';
 import { getNow } from '../../../storage/engine/rows.js';
 import { copyIfSmallSlice } from '../../../util/bytes.js';
 import { borrowKey } from '../../model/key-encoding.js';
-import { type Position, positionOfKey } from '../../model/position.js';
+import { type Position, positionOfKey, SPLIT_KEY_BYTES_MAX } from '../../model/position.js';
 import { internalBatch } from '../../model/request-body.js';
 import {
   type IndexHost,
@@ -55,11 +55,17 @@ export class SlotIndexHost extends SlotPostingReader implements IndexHost {
     return this.slot.isDiskFullFor(GROWING_WRITE);
   }
 
+  /** A longer name is on the same side of any split key as its start. */
   readonly positionOf = (name: string): Position =>
-    this.slot.state.options.isByRange ? name : positionOfKey(borrowKey(name), false);
+    this.slot.state.options.isByRange
+      ? name.slice(0, SPLIT_KEY_BYTES_MAX)
+      : positionOfKey(borrowKey(name), false);
 
   readonly onFailed = (error: unknown): void => {
-    if (!(error instanceof StateReplaced)) this.slot.unreadable.onReadFailed(error);
+    // A document that exceeds a limit of V8 is in the journal, and would stop one leader after the other.
+    if (error instanceof RangeError)
+      this.env.log.error('cannot update a search index', { subject: this.subject, error: error.message });
+    else if (!(error instanceof StateReplaced)) this.slot.unreadable.onReadFailed(error);
   };
 
   hasExpiredData(nowMs: number): boolean {
