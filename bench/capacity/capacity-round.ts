@@ -81,10 +81,10 @@ export async function runRound(
   let hasWritten = plan.events.length > 0;
   for (const name of plan.workloads) {
     const pageCacheBytes = plan.pageCacheBytes ?? (name === 'uncached-read' ? plan.poolBytes : undefined);
-    let measure = (): Promise<PhaseResult[]> => measureInTurns(contenders, name, plan);
+    let measure = (): Promise<PhaseResult[]> => measureInTurns(contenders, name, { ...plan, pageCacheBytes });
     for (const { server } of contenders) {
       if (hasWritten) await server.takeTurn(() => settle(server, plan.settleSeconds));
-      if (pageCacheBytes === undefined) await fillPageCache(server);
+
       const unlimited = measure;
       measure = () => withPageCacheLimit(server, pageCacheBytes, unlimited);
     }
@@ -104,10 +104,12 @@ async function measureInTurns(
 ): Promise<PhaseResult[]> {
   const { writeShare, distribution } = WORKLOADS[name];
   const random = { connections: RANDOM_CONNECTIONS, writeShare, chooseKey: distribution(plan.keys) };
-  const runTurn = ({ server, clients }: Contender, seconds: number): Promise<PhaseResult> =>
-    server.takeTurn(() =>
-      measurePhase(server.pid, () => clients.runRandom(random, (take) => sleep(seconds * 1000).then(take))),
-    );
+  const runTurn = async ({ server, clients }: Contender, seconds: number): Promise<PhaseResult> => {
+    if (plan.pageCacheBytes === undefined) await fillPageCache(server);
+    const run = (): Promise<Throughput> =>
+      clients.runRandom(random, (take) => sleep(seconds * 1000).then(take));
+    return server.takeTurn(() => measurePhase(server.pid, run));
+  };
   for (const contender of contenders) await runTurn(contender, plan.warmSeconds);
   const turnCount = Math.ceil(plan.seconds / TURN_SECONDS);
   const turns = contenders.map((): PhaseResult[] => []);

@@ -1,5 +1,5 @@
 /**
- * Plans a slot's background work: the backfill of new indexes, and the removal of the postings of dropped ones. The
+ * Plans the work on the postings of feature level 7: their backfill, and their removal after a drop or a rebuild. The
  * leader only chooses the keys and rows. Each step is a log entry, so all replicas stay equal.
  */
 
