@@ -136,7 +136,7 @@ function program(name: string, library: DebianLibrary, interpreter: string, file
     const worker = new SentinelWorker(name);
     const child = new Child([interpreter, path, name, JSON.stringify(settings)], {
       onOutput: (text, stream) => {
-        if (stream === 'stderr') worker.problem = (worker.problem + text).slice(-2000);
+        if (stream === 'stderr') worker.problem = (worker.problem + text).slice(-20_000);
       },
     });
     worker.end = () => child.signal('SIGKILL');

@@ -56,7 +56,7 @@ function encode(value: unknown): string {
 
 function defineIndexes(
   source: ScriptedSource,
-  indexes: Record<string, [type: string, filter?: string]>,
+  indexes: Record<string, readonly [type: string, filter?: string]>,
 ): void {
   source.replies.set('FT._LIST', encode(Object.keys(indexes)));
   for (const [name, [type, filter]] of Object.entries(indexes)) {
@@ -73,20 +73,19 @@ function defineIndexes(
 test('a live import ends with the current indexes of the source, and reports a rejected one', async (context) => {
   const source = await ScriptedSource.start(await rdbFile(encodeFileHeader({})));
   context.after(() => source.stop());
-  defineIndexes(source, { changed: ['TAG'], dropped: ['TAG'], adults: ['NUMERIC', '@n>17'] });
+  const unchanged = { adults: ['NUMERIC', '@n>17'], future: ['HOLOGRAM'] } as const;
+  defineIndexes(source, { changed: ['TAG'], dropped: ['TAG'], ...unchanged });
   const from = `redis://127.0.0.1:${source.port}`;
   const importer = spawnTalus('import', from, '--to', address, '--table', '3', '--cut-over');
   await eventually('the import is following the source', () => /replication lag/.test(importer.stderr));
   source.send(['FT._DROPINDEXIFX', 'dropped'], ['FT.CREATE', 'changed', 'SCHEMA', 'n', 'NUMERIC']);
-  source.send(['HSET', 'p:1', 'n', 5]);
-  defineIndexes(source, { changed: ['NUMERIC'], added: ['TAG'], adults: ['NUMERIC', '@n>17'] });
+  source.send(['HSET', 'p:1', 'n', 5], ['HSET', 'p:2', 'n', 18]);
+  defineIndexes(source, { changed: ['NUMERIC'], added: ['TAG'], ...unchanged });
   const { code, stderr } = await importer.done;
   assert.equal(code, 0, stderr);
-  assert.match(
-    stderr,
-    /cannot import search index "adults": .*the FILTER option of FT\.CREATE is not supported/,
-  );
-  assert.match(stderr, /table 3: imported 2 of 3 search indexes/);
-  assert.deepEqual(await call(3, 'FT._LIST'), ['changed', 'added']);
+  assert.match(stderr, /cannot import search index "future": .*type/);
+  assert.match(stderr, /table 3: imported 3 of 4 search indexes/);
+  assert.deepEqual(new Set((await call(3, 'FT._LIST')) as string[]), new Set(['adults', 'changed', 'added']));
+  assert.deepEqual(await call(3, 'FT.SEARCH adults * NOCONTENT'), [1, 'p:2']);
   assert.deepEqual(await call(3, 'FT.SEARCH changed @n:[5] NOCONTENT'), [1, 'p:1']);
 });

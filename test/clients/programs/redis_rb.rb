@@ -29,7 +29,7 @@ loop do
     client.set("#{prefix}:#{number}", number)
     puts "acked #{number}"
     break if client.get('clients:stop')
-  rescue Redis::BaseError => error
+  rescue Redis::BaseError, Errno::ECONNRESET => error
     puts "error #{error.class} #{error.message.inspect}"
   end
   sleep 0.01

@@ -14,7 +14,8 @@ loop do
     client.rpush(key, number)
     puts "acked #{number}"
     break if number % 10 == 0 && client.get('clients:stop')
-  rescue Redis::BaseError => error
+  # redis-rb 4 does not wrap a reset during connect(2), which happens if the process dies before it accepts.
+  rescue Redis::BaseError, Errno::ECONNRESET => error
     puts "error #{error.class} #{error.message.inspect}"
   end
   sleep 0.01
