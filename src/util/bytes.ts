@@ -311,7 +311,10 @@ export class ByteReader {
  * data.
  */
 export function copyIfSmallSlice(bytes: Buffer): Buffer {
-  if (bytes.buffer.byteLength <= 2 * bytes.length) return bytes;
+  return bytes.buffer.byteLength <= 2 * bytes.length ? bytes : unpooledCopy(bytes);
+}
+
+export function unpooledCopy(bytes: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length);
   bytes.copy(copy);
   return copy;

@@ -1,7 +1,7 @@
 /** Writes a run, one section and one term at a time (`search/storage/list-reader.ts` has the format). */
 
 import { invariant } from '../../util/assert.js';
-import { ByteWriter, fromLatin1, toLatin1 } from '../../util/bytes.js';
+import { ByteWriter, fromLatin1, toLatin1, unpooledCopy } from '../../util/bytes.js';
 import { Run, type RunHeader, type SectionName } from './run.js';
 
 const EMPTY_TERM = Buffer.alloc(0);
@@ -27,7 +27,7 @@ class BlockStream {
   close(): void {
     if (this.bytes.length === 0) return;
     this.run.header.bytes += this.bytes.length;
-    this.run.output.push([this.number, Buffer.from(this.bytes.take())]);
+    this.run.output.push([this.number, unpooledCopy(this.bytes.take())]);
   }
 }
 

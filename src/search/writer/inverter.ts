@@ -10,12 +10,13 @@ import type { Task } from '../storage/task.js';
 import type { WriteContext } from './settings.js';
 
 const FNV_PRIME = 0x01000193;
+const OCCURRENCES_PER_STEP = 4096;
 const INSERTION_SORT_MAX = 16;
 /** One bucket for each byte, after one for the terms that have ended. */
 const BUCKETS = 257;
 
 /** V8 counts new typed arrays toward its next full collection, so the large ones are reused. */
-const spare = new SpareMemory(24 * 1024 * 1024);
+const spare = new SpareMemory(40 * 1024 * 1024);
 const REUSED_LENGTH_MIN = 4096;
 
 /** The contents are arbitrary. */
@@ -44,12 +45,16 @@ export class IntList {
   }
 }
 
+export interface EntryWriter {
+  /** Writes one list entry for the first of a term's remaining owners and positions, and returns where the next one starts. */
+  writeEntry(pairs: Int32Array, from: number, to: number): number;
+}
+
 export class Inverter {
   private readonly lists: IntList[] = [];
-  /** For each occurrence, the next one of the same term, or -1. Terms and occurrences are numbered from 0. */
-  readonly next = this.newList();
-  private readonly first = this.newList();
-  private readonly last = this.newList();
+  /** The term, owner and position of each occurrence. Terms are numbered from 0. */
+  private readonly occurrences = this.newList();
+  private termCount = 0;
   private bytes = Buffer.allocUnsafe(64);
   /** Where each term starts in `bytes`, followed by where the last one ends. */
   private readonly starts = this.newList();
@@ -69,7 +74,7 @@ export class Inverter {
 
   /** Returns the number of a term, which is the next unused one if the term is new. */
   termOf(text: string, from = 0, to = text.length): number {
-    const start = this.starts.items[this.first.length]!;
+    const start = this.starts.items[this.termCount]!;
     const end = start + to - from;
     const bytes = end <= this.bytes.length ? this.bytes : this.growBytes(end);
     let hash = this.seed | 0;
@@ -89,49 +94,58 @@ export class Inverter {
         return term;
     }
     starts.push(end);
-    this.first.push(-1);
-    this.last.push(-1);
+    this.termCount++;
     table[slot] = hash;
-    table[slot + 1] = this.first.length;
-    if (4 * this.first.length > table.length) this.growTable();
-    return this.first.length - 1;
+    table[slot + 1] = this.termCount;
+    if (4 * this.termCount > table.length) this.growTable();
+    return this.termCount - 1;
   }
 
-  addOccurrence(term: number): void {
-    const { next, first, last } = this;
-    const previous = last.items[term]!;
-    if (previous < 0) first.items[term] = next.length;
-    else next.items[previous] = next.length;
-    last.items[term] = next.length;
-    next.push(-1);
+  /** The caller decides what the owner and the position mean. */
+  addOccurrence(term: number, owner: number, position = 0): void {
+    const { occurrences } = this;
+    occurrences.push(term);
+    occurrences.push(owner);
+    occurrences.push(position);
   }
 
-  /** `writeEntry` gets the first occurrence of a list entry, and returns that of the term's next entry, or -1. */
-  async write(
-    { task, out }: WriteContext,
-    section: SectionName,
-    writeEntry: (occurrence: number) => number,
-  ): Promise<void> {
-    if (this.next.length === 0) return;
-    const [terms, starts, first] = [await this.sort(task), this.starts.items, this.first.items];
-    let [at, occurrence] = [0, first[terms[0]!]!];
+  async write({ task, out }: WriteContext, section: SectionName, entries: EntryWriter): Promise<void> {
+    if (this.occurrences.length === 0) return;
+    const [terms, starts] = [await this.sort(task), this.starts.items];
+    const [pairs, ends] = await this.group(task, terms);
+    let [rank, at] = [0, 0];
     await task.repeat(() => {
-      if (occurrence >= 0) occurrence = writeEntry(occurrence);
-      if (occurrence >= 0) return true;
-      out.endTerm(this.bytes, starts[terms[at]!]!, starts[terms[at]! + 1]!);
-      if (++at === terms.length) return false;
-      occurrence = first[terms[at]!]!;
-      return true;
+      const term = terms[rank]!;
+      if (at < ends[term]!) at = entries.writeEntry(pairs, at, ends[term]!);
+      if (at < ends[term]!) return true;
+      out.endTerm(this.bytes, starts[term]!, starts[term + 1]!);
+      return ++rank < terms.length;
     });
     out.endSection(section);
-    releaseIntegers(this.table);
+    for (const integers of [this.table, pairs, ends]) releaseIntegers(integers);
     for (const { items } of this.lists) releaseIntegers(items);
+  }
+
+  /** A counting sort of the occurrences. Returns their owners and positions, and where those of each term end. */
+  private async group(task: Task, terms: Int32Array): Promise<readonly [Int32Array, Int32Array]> {
+    const { items, length } = this.occurrences;
+    const [pairs, places] = [takeIntegers(items.length), takeIntegers(this.starts.items.length).fill(0)];
+    const inSteps = async (visit: (part: Int32Array) => void): Promise<void> => {
+      for (let from = 0; from < length; from += 3 * OCCURRENCES_PER_STEP) {
+        visit(items.subarray(from, Math.min(length, from + 3 * OCCURRENCES_PER_STEP)));
+        await task.pause();
+      }
+    };
+    await inSteps((part) => countOccurrences(part, places));
+    toOffsets(terms, places);
+    await inSteps((part) => placeOccurrences(part, places, pairs));
+    return [pairs, places];
   }
 
   /** A radix sort from the first byte on. Each step orders a range of terms that agree in `depth` bytes. */
   private async sort(task: Task): Promise<Int32Array> {
     const [{ bytes }, starts] = [this, this.starts.items];
-    const terms = new Int32Array(this.first.length).map((_, term) => term);
+    const terms = new Int32Array(this.termCount).map((_, term) => term);
     if (terms.length <= INSERTION_SORT_MAX) return this.insertionSort(terms, 0, terms.length, 0);
     const [copy, places] = [terms.slice(), new Int32Array(BUCKETS)];
     const bucketOf = (term: number, depth: number): number =>
@@ -210,4 +224,25 @@ export class Inverter {
 
 function slotOf(hash: number, table: Int32Array): number {
   return ((hash ^ (hash >>> 15)) << 1) & (table.length - 1);
+}
+
+function countOccurrences(occurrences: Int32Array, sizes: Int32Array): void {
+  for (let at = 0; at < occurrences.length; at += 3) sizes[occurrences[at]!]! += 2;
+}
+
+function toOffsets(terms: Int32Array, sizes: Int32Array): void {
+  for (let rank = 0, offset = 0; rank < terms.length; rank++) {
+    const size = sizes[terms[rank]!]!;
+    sizes[terms[rank]!] = offset;
+    offset += size;
+  }
+}
+
+function placeOccurrences(occurrences: Int32Array, places: Int32Array, pairs: Int32Array): void {
+  for (let at = 0; at < occurrences.length; at += 3) {
+    const place = places[occurrences[at]!]!;
+    places[occurrences[at]!] = place + 2;
+    pairs[place] = occurrences[at + 1]!;
+    pairs[place + 1] = occurrences[at + 2]!;
+  }
 }

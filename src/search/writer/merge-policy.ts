@@ -11,6 +11,8 @@ import type { Segment } from '../storage/segment.js';
 const RATIOS = { busy: 9, patches: 2, memory: 1, idle: 1 / 8 };
 /** They bound the time and the disk space of one merge. */
 const SEGMENT_LIMITS = { bytes: 256 * 1024 * 1024, documents: 2 ** 21 };
+/** An idle index makes no segment larger than this, at which the fixed cost of querying one no longer matters. */
+const IDLE_DOCUMENTS_MAX = 2 ** 18;
 /** Added to the size of a stored run, because even a tiny one costs each query a lookup. */
 const RUN_COST_BYTES = 32 * 1024;
 /** A segment is rewritten once its patches concern this share of its documents. */
@@ -96,14 +98,20 @@ export function planGrowth(
   boundary: Position | undefined,
   isIdle: boolean,
 ): MergePlan | undefined {
-  for (const group of groupsOf(segments, boundary)) {
-    const chosen = group.slice(
+  const choose = (group: readonly Segment[], ratio: number): Segment[] =>
+    group.slice(
       0,
       countToMerge(
         group.map(({ bytes }) => bytes + RUN_COST_BYTES),
-        isIdle ? RATIOS.idle : RATIOS.busy,
+        ratio,
       ),
     );
+  for (const group of groupsOf(segments, boundary)) {
+    let chosen = choose(group, RATIOS.busy);
+    if (chosen.length === 0 && isIdle) {
+      while (sumOf(group, ({ size }) => size) > IDLE_DOCUMENTS_MAX) group.pop();
+      chosen = choose(group, RATIOS.idle);
+    }
     while (sumOf(chosen, fillOf) > 1) chosen.pop();
     if (chosen.length > 1) return { segments: chosen, firstRun: 0 };
   }

@@ -33,7 +33,7 @@ import {
   shownValue,
   valuesIn,
 } from './content.js';
-import { IntList, Inverter } from './inverter.js';
+import { type EntryWriter, Inverter } from './inverter.js';
 import type { WriteContext } from './settings.js';
 import { TextBuilder } from './text-builder.js';
 
@@ -47,27 +47,26 @@ const ANCHOR_BYTES_MAX = 512;
 const DOUBLE = Buffer.alloc(8);
 
 /** Collects the lists of one section. */
-class TermLists {
+class TermLists implements EntryWriter {
   private readonly inverter: Inverter;
-  private readonly docs = new IntList();
 
   constructor(private readonly context: WriteContext) {
     this.inverter = new Inverter(context.random.u32());
   }
 
   add(term: string, doc: number): void {
-    this.inverter.addOccurrence(this.inverter.termOf(term));
-    this.docs.push(doc);
+    this.inverter.addOccurrence(this.inverter.termOf(term), doc);
   }
 
   write(section: SectionName): Promise<void> {
-    const [docs, next] = [this.docs.items, this.inverter.next.items];
-    return this.inverter.write(this.context, section, (first) => {
-      let at = first;
-      while (at >= 0 && docs[at] === docs[first]) at = next[at]!;
-      this.context.out.add(docs[first]!);
-      return at;
-    });
+    return this.inverter.write(this.context, section, this);
+  }
+
+  writeEntry(pairs: Int32Array, from: number, to: number): number {
+    let at = from;
+    while (at < to && pairs[at] === pairs[from]) at += 2;
+    this.context.out.add(pairs[from]!);
+    return at;
   }
 }
 

@@ -9,7 +9,7 @@ import type { Task } from '../storage/task.js';
 
 export const INDEX_SETTINGS: IndexSettings = {
   blockBytes: 16 * 1024,
-  batchBytes: 4 * 1024 * 1024,
+  batchBytes: 8 * 1024 * 1024,
   commitDelayMs: 2000,
   clusteredVectorsMin: 2000,
 };

@@ -1,5 +1,6 @@
 /** Inverts the TEXT fields of a batch of documents. They share their terms, because phrases and scores span fields. */
 
+import { invariant } from '../../util/assert.js';
 import { toUtf8 } from '../arguments.js';
 import type { TextField } from '../index/definition.js';
 import { STEM_MARK, TERM_BYTES_MAX, VALUE_GAP } from '../index/field-values.js';
@@ -7,7 +8,7 @@ import { stemOf } from '../index/stemming.js';
 import { hasUnspacedText, type Piece, piecesOf, stopWordsOf, WordScanner } from '../index/tokenizer.js';
 import { END } from '../storage/list-reader.js';
 import { type Content, hasField, overridesIn, valuesIn } from './content.js';
-import { IntList, Inverter } from './inverter.js';
+import { type EntryWriter, IntList, Inverter } from './inverter.js';
 import type { WriteContext } from './settings.js';
 
 /** Fuzzy and wildcard patterns can match a Chinese or Japanese word only as a whole, so a short one is indexed that way too. */
@@ -18,10 +19,8 @@ const POSITION_BYTES_MAX = 1024 * 1024;
 
 const UNKNOWN = -1;
 
-export class TextBuilder {
+export class TextBuilder implements EntryWriter {
   private readonly inverter: Inverter;
-  /** The document, field and position of each occurrence. A document is its position in the batch. */
-  private readonly occurrences: IntList;
   /** For each language, the term of each word's stem, which may be the word itself. */
   private readonly stemsByLanguage = new Map<string, IntList>();
   private stems = new IntList();
@@ -30,9 +29,13 @@ export class TextBuilder {
   private firstWord = 0;
   private readonly lengths: Int32Array;
   private readonly weightedLengths: Float64Array;
-  /** The document and the field that are being read. */
-  private document = 0;
-  private field = 0;
+  /** The highest weighted frequency of any term in each document. */
+  private readonly frequencies: Float64Array;
+  private readonly docs: Int32Array;
+  private readonly weights: Float64Array;
+  /** The owner of an occurrence is its document's position in the batch, followed by this many bits for the field. */
+  private readonly fieldBits: number;
+  private owner = 0;
   private position = 0;
   private isStemmed = false;
 
@@ -42,7 +45,13 @@ export class TextBuilder {
     private readonly documents: readonly { readonly doc: number; readonly content: Content }[],
   ) {
     this.inverter = new Inverter(context.random.u32());
-    this.occurrences = this.inverter.newList();
+    this.frequencies = new Float64Array(documents.length);
+    this.docs = new Int32Array(documents.map(({ doc }) => doc));
+    this.weights = Float64Array.from(context.index.fields, (field) =>
+      field.type === 'TEXT' ? field.weight : 0,
+    );
+    this.fieldBits = 32 - Math.clz32(fields.at(-1) ?? 0);
+    invariant(documents.length <= 2 ** (32 - this.fieldBits), 'a batch has too many documents');
     this.lengths = new Int32Array(documents.length);
     this.weightedLengths = new Float64Array(documents.length);
   }
@@ -54,14 +63,14 @@ export class TextBuilder {
     for (const word of stopWordsOf(index))
       this.firstWord = Math.max(this.firstWord, this.inverter.termOf(word) + 1);
     await this.invert();
-    const frequencies = await this.writeTerms();
+    await this.inverter.write(this.context, 'text/terms', this);
     await task.forEach(this.documents, ({ doc }, at) => {
       const length = this.lengths[at]!;
       out.header.words += length;
       out.scratch
         .varint32(length)
         .varint32(Math.min(END, Math.ceil(this.weightedLengths[at]!)))
-        .varint32(Math.min(END, Math.ceil(frequencies[at]!)));
+        .varint32(Math.min(END, Math.ceil(this.frequencies[at]!)));
       out.addScratch(doc);
     });
     out.endSection('text/lengths');
@@ -106,8 +115,7 @@ export class TextBuilder {
       for (const field of this.fields) {
         const { flags, weight } = index.fields[field] as TextField;
         const values = hasField(content, field) ? valuesIn(index, content, field) : [];
-        this.document = document;
-        this.field = field;
+        this.owner = (document << this.fieldBits) | field;
         this.isStemmed = !flags.includes('NOSTEM');
         for (let at = 0; at < values.length; at++) {
           if (at > 0) this.position += VALUE_GAP;
@@ -145,34 +153,23 @@ export class TextBuilder {
   }
 
   private addOccurrence(term: number, position: number): void {
-    this.inverter.addOccurrence(term);
-    this.occurrences.push(this.document);
-    this.occurrences.push(this.field);
-    this.occurrences.push(position);
+    this.inverter.addOccurrence(term, this.owner, position);
   }
 
-  /** Returns the highest weighted frequency of any term in each document. */
-  private async writeTerms(): Promise<Float64Array> {
-    const { lengths, documents, context } = this;
-    const { out } = context;
-    const [occurrences, next] = [this.occurrences.items, this.inverter.next.items];
-    const weights = context.index.fields.map((field) => (field.type === 'TEXT' ? field.weight : 0));
-    const frequencies = new Float64Array(documents.length);
-    await this.inverter.write(context, 'text/terms', (first) => {
-      const document = occurrences[3 * first]!;
-      let at = first;
-      let frequency = 0;
-      out.scratch.varint32(lengths[document]!);
-      for (; at >= 0 && occurrences[3 * at]! === document; at = next[at]!) {
-        const field = occurrences[3 * at + 1]!;
-        frequency += weights[field]!;
-        if (out.scratch.length < POSITION_BYTES_MAX)
-          out.scratch.varint32(field).varint32(occurrences[3 * at + 2]!);
-      }
-      frequencies[document] = Math.max(frequencies[document]!, frequency);
-      out.addScratch(documents[document]!.doc);
-      return at;
-    });
-    return frequencies;
+  writeEntry(pairs: Int32Array, from: number, to: number): number {
+    const { fieldBits, frequencies } = this;
+    const { out } = this.context;
+    const document = pairs[from]! >>> fieldBits;
+    let at = from;
+    let frequency = 0;
+    out.scratch.varint32(this.lengths[document]!);
+    for (; at < to && pairs[at]! >>> fieldBits === document; at += 2) {
+      const field = pairs[at]! & ((1 << fieldBits) - 1);
+      frequency += this.weights[field]!;
+      if (out.scratch.length < POSITION_BYTES_MAX) out.scratch.varint32(field).varint32(pairs[at + 1]!);
+    }
+    if (frequency > frequencies[document]!) frequencies[document] = frequency;
+    out.addScratch(this.docs[document]!);
+    return at;
   }
 }

@@ -46,11 +46,20 @@ export interface InlineItems {
 }
 
 export type Body =
-  | { readonly form: 'pairs'; readonly members: InlinePairs }
+  | PairsBody
   | SortedBody
   | ExpiringBody
   | { readonly form: 'items'; readonly list: InlineItems }
   | PagedBody;
+
+export interface PairsBody {
+  readonly form: 'pairs';
+  readonly members: InlinePairs;
+  /** The members as they are stored, if reading `members` would first have to decode them (`EncodedHash`). */
+  readonly encoded?: string | undefined;
+  /** The result of `bodyBytes`, if it is known. */
+  readonly memoryBytes?: number;
+}
 
 /** A small sorted set. */
 export interface SortedBody {
@@ -219,7 +228,7 @@ function inlineBytes(body: InlineBody): number {
 export function bodyBytes(body: Body): number {
   switch (body.form) {
     case 'pairs':
-      return pairsBytes(body.members);
+      return body.memoryBytes ?? pairsBytes(body.members);
     case 'sorted':
       // Count both trees even if the score tree is not built yet, because the cost of a body must not change
       // while it is cached.

@@ -330,7 +330,7 @@ export class SlotState {
       cachedRecords.onBypassed(uncached, previous);
       return uncached;
     }
-    const compact = record && toCompactRecord(record);
+    const compact = record && toCompactRecord(record, previous?.record === undefined);
     if (typeof compact === 'string' && previous !== undefined && this.tryOverwrite(previous, compact))
       return previous;
     const cached = order.createRecord(previous?.name ?? name, compact, previous);

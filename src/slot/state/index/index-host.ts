@@ -4,7 +4,7 @@ import { SEGMENTS_LEVEL } from '../../../cluster/features.js';
 import { Reservation } from '../../../runtime/memory/account.js';
 import { CorruptionError } from '../../../storage/corruption.js';
 import { getNow } from '../../../storage/engine/rows.js';
-import { copyIfSmallSlice } from '../../../util/bytes.js';
+import { copyIfSmallSlice, unpooledCopy } from '../../../util/bytes.js';
 import { borrowKey } from '../../model/key-encoding.js';
 import { type Position, positionOfKey, SPLIT_KEY_BYTES_MAX } from '../../model/position.js';
 import { internalBatch } from '../../model/request-body.js';
@@ -100,7 +100,7 @@ export class SlotIndexHost extends SlotPostingReader implements IndexHost {
     if (startedMs === undefined) return undefined;
     try {
       const value = getNow(state.engine, postingKey(state.stateId, row));
-      return typeof value === 'object' ? copyIfSmallSlice(Buffer.from(value)) : undefined;
+      return typeof value === 'object' ? unpooledCopy(value) : undefined;
     } catch {
       // `read` runs into the same error, and reports it.
       return undefined;

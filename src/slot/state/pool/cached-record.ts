@@ -21,6 +21,7 @@ import {
   PAGED_BYTES,
   type PagedBody,
 } from '../../model/value-body.js';
+import { EncodedHash } from '../values/body-codec.js';
 
 /**
  * Each new version of a key gets a new `CachedRecord`. The exception is a small string without an expiry that
@@ -79,7 +80,9 @@ export interface CompactString {
  */
 export const TEXT_BYTES_MAX = 2048;
 
-export function toCompactRecord(record: KeyRecord): CompactRecord {
+export function toCompactRecord(record: KeyRecord, isNewKey = false): CompactRecord {
+  if (isNewKey && record.kind === 'hash' && record.body.form === 'pairs')
+    return { kind: 'hash', body: new EncodedHash(record.body), expireAtMs: record.expireAtMs };
   if (record.kind !== 'string' || !Buffer.isBuffer(record.value)) return record;
   const { value, expireAtMs } = record;
   if (value.length <= TEXT_BYTES_MAX) {

@@ -56,7 +56,9 @@ function bodySize(body: Body): number {
         pairsSize(body.expiries) +
         pairsSize(body.byExpiry)
       );
-    default:
+    case 'pairs':
+      return 1 + (body.encoded?.length ?? pairsSize(body.members));
+    case 'sorted':
       return 1 + pairsSize(body.members);
   }
 }

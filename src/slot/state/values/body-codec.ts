@@ -25,12 +25,13 @@
  * an ordinal within that entry, and the *origin*, which locates the key for which it was created. An *item*
  * is a list element, and "module bytes" is the byte array of a value such as a Bloom filter.
  */
-import { type ByteReader, type ByteWriter, FormatError } from '../../../util/bytes.js';
+import { ByteReader, ByteWriter, FormatError, fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import { decodeList } from '../../model/list-codec.js';
 import { decodePosition, encodePosition } from '../../model/position.js';
 import {
   type Body,
   type BodyKind,
+  bodyBytes,
   createGeneration,
   type FieldExpirySummary,
   type Generation,
@@ -38,6 +39,7 @@ import {
   inlinePairs,
   type LongString,
   type PagedBody,
+  type PairsBody,
   type RowsKind,
 } from '../../model/value-body.js';
 
@@ -72,7 +74,33 @@ export function encodeBody(out: ByteWriter, kind: BodyKind, body: Body): void {
     for (const item of body.list.items) out.latin1(item);
     return;
   }
-  encodePairs(out, body.members, kind !== 'set');
+  if (body.form === 'pairs' && body.encoded !== undefined) out.rawLatin1(body.encoded);
+  else encodePairs(out, body.members, kind !== 'set');
+}
+
+const scratch = new ByteWriter();
+
+/**
+ * A small hash that is one string until it is first used. Most keys of a bulk load are never used while they are cached, and
+ * each full garbage collection would have to mark two strings for every field.
+ */
+export class EncodedHash implements PairsBody {
+  readonly form = 'pairs';
+  readonly memoryBytes: number;
+  encoded: string | undefined;
+  private decoded: InlinePairs | undefined;
+
+  constructor(body: PairsBody) {
+    encodePairs(scratch, body.members, true);
+    this.encoded = toLatin1(scratch.take());
+    this.memoryBytes = bodyBytes(body);
+  }
+
+  get members(): InlinePairs {
+    this.decoded ??= decodePairs(new ByteReader(fromLatin1(this.encoded!)), true);
+    this.encoded = undefined;
+    return this.decoded;
+  }
 }
 
 function encodePairs(out: ByteWriter, { keys, values }: InlinePairs, hasValues: boolean): void {
