@@ -55,12 +55,22 @@ export function normalizeTag({ flags }: TagField, tag: string): string {
 
 export function* tagsOf(field: TagField, value: string): Iterable<string> {
   for (let from = 0; from <= value.length; ) {
-    const separatorAt = field.separator === '' ? -1 : value.indexOf(field.separator, from);
-    const to = separatorAt < 0 ? value.length : separatorAt;
-    const tag = trimSpaces(value.slice(from, to));
-    if (tag !== '' || field.flags.includes('INDEXEMPTY')) yield normalizeTag(field, tag);
+    const to = endOfTag(field, value, from);
+    const tag = tagOf(field, value.slice(from, to));
+    if (tag !== undefined) yield tag;
     from = to + 1;
   }
+}
+
+export function endOfTag({ separator }: TagField, value: string, from: number): number {
+  const at = separator === '' ? -1 : value.indexOf(separator, from);
+  return at < 0 ? value.length : at;
+}
+
+/** Returns undefined if the text between two separators is not indexed. */
+export function tagOf(field: TagField, text: string): string | undefined {
+  const tag = trimSpaces(text);
+  return tag !== '' || field.flags.includes('INDEXEMPTY') ? normalizeTag(field, tag) : undefined;
 }
 
 export function parsePoint(text: string): readonly [longitude: number, latitude: number] | undefined {
@@ -71,9 +81,13 @@ export function parsePoint(text: string): readonly [longitude: number, latitude:
 
 /** Unlike `trim`, it keeps the byte 0xa0, which can be part of a UTF-8 character. */
 export function trimSpaces(text: string): string {
-  const isSpace = (at: number): boolean => ' \t\n\v\f\r'.includes(text[at]!);
-  let [from, to] = [0, text.length];
-  while (from < to && isSpace(from)) from++;
-  while (to > from && isSpace(to - 1)) to--;
+  let from = 0;
+  let to = text.length;
+  while (from < to && isSpace(text.charCodeAt(from))) from++;
+  while (to > from && isSpace(text.charCodeAt(to - 1))) to--;
   return text.slice(from, to);
+}
+
+function isSpace(byte: number): boolean {
+  return byte === 0x20 || (byte >= 0x09 && byte <= 0x0d);
 }

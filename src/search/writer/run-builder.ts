@@ -13,12 +13,13 @@ import { parseNumber } from '../arguments.js';
 import type { Field } from '../index/definition.js';
 import {
   encodeNumber,
+  endOfTag,
   hasColumn,
   parsePoint,
   sortTermOf,
   sortValueOf,
   TERM_BYTES_MAX,
-  tagsOf,
+  tagOf,
   truncateTerm,
 } from '../index/field-values.js';
 import type { Run, SectionName, Unit } from '../storage/run.js';
@@ -155,11 +156,10 @@ function writeDocs(out: RunWriter, section: SectionName, entries: readonly RunEn
   out.endSection(section);
 }
 
-function termsOf(field: Field, value: string): Iterable<string> {
-  if (field.type === 'TAG') return tagsOf(field, value);
-  if (field.type === 'NUMERIC') return [encodeNumber(parseNumber(value)!)];
+function termOf({ type }: Field, value: string): string {
+  if (type === 'NUMERIC') return encodeNumber(parseNumber(value)!);
   const [longitude, latitude] = parsePoint(value)!;
-  return [encodeNumber(latitude) + encodeNumber(longitude)];
+  return encodeNumber(latitude) + encodeNumber(longitude);
 }
 
 async function writeTerms(
@@ -169,15 +169,24 @@ async function writeTerms(
 ): Promise<void> {
   const { index, task } = context;
   const lists = new TermLists(context);
-  // A single document can have very many tags, so the steps count terms.
-  function* addAll(): Generator<undefined> {
-    for (const { doc, content } of entries)
-      for (const value of valuesIn(index, content, number))
-        for (const term of termsOf(index.fields[number]!, value))
-          yield void lists.add(truncateTerm(term), doc);
-  }
-  const steps = addAll();
-  await task.repeat(() => steps.next().done !== true);
+  const field = index.fields[number]!;
+  let [entry, values, at, from] = [-1, [] as readonly string[], 0, 0];
+  // A single document can have very many tags, so each term is a step.
+  await task.repeat(() => {
+    if (at === values.length) {
+      if (++entry === entries.length) return false;
+      values = valuesIn(index, entries[entry]!.content, number);
+      at = 0;
+      return true;
+    }
+    const value = values[at]!;
+    const to = field.type === 'TAG' ? endOfTag(field, value, from) : value.length;
+    const term = field.type === 'TAG' ? tagOf(field, value.slice(from, to)) : termOf(field, value);
+    if (term !== undefined) lists.add(truncateTerm(term), entries[entry]!.doc);
+    from = to === value.length ? 0 : to + 1;
+    if (from === 0) at++;
+    return true;
+  });
   await lists.write(`${number}/terms`);
 }
 

@@ -12,7 +12,7 @@ export const ROW_LAYOUT: RowLayout = {
   // values start with 0 or 1. Index blocks are younger than the value log. State id 0 holds the node's bookkeeping.
   isSeparable: (key) =>
     (key[AREA_AT]! < OTHERS_FROM || isIndexBlock(key)) && (key[0]! | key[1]! | key[2]! | key[3]!) !== 0,
-  isCompact: isIndexBlock,
+  isIndexBlock,
   headBytes: (key, value) => (key[AREA_AT]! < PAGES_FROM ? recordHeadBytes(value) : 0),
   isHeadEnoughToOverwrite: isStringHead,
   isHeadEnoughToScan: headRulesOutPages,

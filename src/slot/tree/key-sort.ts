@@ -66,7 +66,8 @@ function isSorted(keys: readonly Buffer[]): boolean {
 
 /** Sorts the indexes in `order`, whose keys are all equal in the bytes before `offset`. */
 function sortFromOffset(keys: readonly Buffer[], order: number[], offset: number): number[] {
-  if (order.length <= COMPARISON_SORT_MAX || order.length > KEYS_MAX || offset >= PREFIX_BYTES_MAX) {
+  if (order.length <= COMPARISON_SORT_MAX) return insertionSort(keys, order);
+  if (order.length > KEYS_MAX || offset >= PREFIX_BYTES_MAX) {
     return order.sort((a, b) => Buffer.compare(keys[a]!, keys[b]!) || a - b);
   }
   const packed = new Float64Array(order.length);
@@ -93,6 +94,21 @@ function prefixAt(key: Buffer, offset: number): number {
   let prefix = 0;
   for (let at = offset; at < offset + 4; at++) prefix = prefix * 256 + (key[at] ?? 0);
   return prefix;
+}
+
+/** `Array.prototype.sort` allocates a kilobyte, however few the items are. */
+function insertionSort(keys: readonly Buffer[], order: number[]): number[] {
+  for (let next = 1; next < order.length; next++) {
+    const index = order[next]!;
+    let at = next;
+    for (; at > 0 && isLess(keys[index]!, keys[order[at - 1]!]!); at--) order[at] = order[at - 1]!;
+    order[at] = index;
+  }
+  return order;
+}
+
+function isLess(a: Buffer, b: Buffer): boolean {
+  return ((a[0] ?? 0) - (b[0] ?? 0) || Buffer.compare(a, b)) < 0;
 }
 
 function samePrefix(a: number, b: number): boolean {

@@ -119,7 +119,7 @@ export class Evacuation {
     const { files } = this;
     const due = [...files.corrupt].filter((file) => !this.blockers.has(file));
     if (due.length === 0) return undefined;
-    await this.writer.exclusive(async () => due.includes(files.active!) && files.seal());
+    await this.writer.exclusive(() => files.seal((active) => due.includes(active)));
     return { files: due, from: FIRST_DATA_KEY, present: await files.listPresent(), failures: new Map() };
   }
 

@@ -44,7 +44,7 @@ export class FileCollector {
   /** Processes about `bytes` of the file. Returns false if the disk is too full to make progress. */
   async step(bytes: number): Promise<boolean> {
     const { files, writer, file } = this;
-    if (files.active === file) await writer.exclusive(async () => files.active === file && files.seal());
+    if (files.isActive(file)) await writer.exclusive(() => files.seal((active) => active === file));
     // The values of a rejected batch look dead, but may yet become live.
     if (!(await writer.isSettled())) return false;
     if (this.offset >= file.lengthBytes) return this.deleteFile();

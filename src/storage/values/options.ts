@@ -43,8 +43,8 @@ export interface RowLayout {
    * starts with 0xff before the value log existed, because that byte marks a pointer.
    */
   isSeparable(key: Buffer): boolean;
-  /** Returns true if the value is encoded so densely that compressing it is not worth the time. */
-  isCompact?(key: Buffer): boolean;
+  /** Such a value is too dense to be worth compressing, and is likely to become garbage soon. */
+  isIndexBlock?(key: Buffer): boolean;
   /** Returns how many leading bytes of the value to keep in the tree, for scans with `headsOnly`. */
   headBytes(key: Buffer, valueStart: Buffer): number;
   /** Returns true if a caller that is about to overwrite or delete the row needs no more than this head. */

@@ -23,12 +23,14 @@ import { addPointerRow, escapeValue, isMarked, sampleRow } from './tree-rows.js'
 const PENDING_ROWS_MAX = 256;
 const IN_TREE = -1;
 
-/** The end of the log, at which a batch's blocks will be appended. */
+/** The end of a file, at which a batch's blocks will be appended. */
 export interface LogTail {
   readonly file: number;
   offset: number;
   /** The number of bytes written since the last sample. */
   unsampledBytes: number;
+  /** The bytes to append. */
+  readonly blocks: Slabs;
 }
 
 interface PendingRow {
@@ -41,7 +43,7 @@ interface PendingRow {
 
 export class SeparatedBatch {
   private readonly tree = new Slabs();
-  private readonly blocks = new Slabs();
+
   /** Holds escaped values and bookkeeping rows, which are not in the caller's slabs. */
   private readonly added = new Slabs();
   private readonly encoder = new BlockEncoder();
@@ -56,11 +58,11 @@ export class SeparatedBatch {
   /** True if any of them is large enough for the log. */
   hasLargeValues = false;
 
-  /** Without a `tail`, all values stay in the tree. Otherwise the tail is advanced past the new blocks. */
+  /** `tails` has one for each of `ValueFiles.heads`, which are advanced. If it is empty, all values stay in the tree. */
   constructor(
     private readonly settings: ValueLogSettings,
     private readonly layout: RowLayout,
-    private readonly tail: LogTail | undefined,
+    private readonly tails: readonly LogTail[],
   ) {}
 
   /** Adds the packed row that has this key. The row must stay unchanged until `closeBlock`. */
@@ -72,7 +74,7 @@ export class SeparatedBatch {
     const { valueBytesMin, blockBytes } = this.settings;
     const isLarge = valueBytes >= valueBytesMin;
     this.hasLargeValues ||= isLarge;
-    if (this.tail === undefined || !isLarge)
+    if (this.tails.length === 0 || !isLarge)
       return isMarked(start)
         ? this.addToTree({ kind: 'put', key, value: escapeValue(valueAt(slab, at)) })
         : this.addInOrder(slab, at);
@@ -86,18 +88,14 @@ export class SeparatedBatch {
     });
     this.loggedRowCount++;
     this.blockValueBytes += valueBytes;
-    if (this.blockValueBytes >= blockBytes) this.closeBlock(this.layout.isCompact?.(key) !== true);
+    if (this.blockValueBytes >= blockBytes)
+      this.closeBlock(valueBytes >= blockBytes && this.layout.isIndexBlock?.(key));
   }
 
   /** Adds a row to the tree as it is. */
   addToTree(write: EngineWrite): void {
     const at = this.added.addWrite(write);
     this.addInOrder(this.added.all.at(-1)!, at);
-  }
-
-  /** Returns the bytes to append to the log. */
-  logBytes(): readonly Buffer[] {
-    return this.blocks.contents();
   }
 
   /** Returns the rows for the tree. Must be called last. */
@@ -108,7 +106,7 @@ export class SeparatedBatch {
   /** Called once the tree has been written. */
   release(): void {
     this.added.release();
-    this.blocks.release();
+    for (const { blocks } of this.tails) blocks.release();
     this.tree.release();
   }
 
@@ -119,12 +117,12 @@ export class SeparatedBatch {
   }
 
   /** Must be called after the last `add`. */
-  closeBlock(isCompressed = true): void {
+  closeBlock(isIndexBlock = false): void {
     if (this.pending.length === 0) return;
     const { pending, tree } = this;
-    const tail = this.tail!;
+    const tail = this.tails[isIndexBlock ? 1 : 0]!;
     const { file, offset } = tail;
-    const blockBytes = this.encoder.close(tail, this.blocks, isCompressed);
+    const blockBytes = this.encoder.close(tail, tail.blocks, !isIndexBlock);
     for (const { slab, at, headBytes, position } of pending) {
       if (position === IN_TREE) tree.copyRow(slab, at);
       else {

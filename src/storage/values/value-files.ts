@@ -1,5 +1,5 @@
 /**
- * The files of the value log: recovers them at startup, appends to the newest, reads blocks, and deletes
+ * The files of the value log: recovers them at startup, appends to them, reads blocks, and deletes
  * files that have been garbage collected.
  *
  * The tree is the authority on which files exist and how long they are. A file without a row, and the bytes
@@ -34,15 +34,28 @@ import type { ValueFile } from './tree-rows.js';
 const SUSPECT_PATH = `${VALUES_DIRECTORY}/SUSPECT`;
 const VERIFY_STEP_BYTES = 1024 * 1024;
 
+/** A place at which the log grows. */
+export class LogHead {
+  /** If there is none, the next append creates one. */
+  file: ValueFile | undefined;
+  /** The number of that file, from the first attempt to create it. */
+  number: number | undefined;
+  appender: AppendFile | undefined;
+  /** The number of bytes written to the file since its last sample. */
+  unsampledBytes = 0;
+  /** The number of bytes that the batch in progress has appended. */
+  appendedBytes = 0;
+}
+
 export class ValueFiles {
   readonly byNumber = new Map<number, ValueFile>();
-  /** The file that receives new blocks. If there is none, the next append creates one. */
-  active: ValueFile | undefined;
+  /** Most index blocks soon become garbage. They go to the second head, so that collecting them rewrites no records. */
+  readonly heads = [new LogHead(), new LogHead()] as const;
   totalBytes = 0;
   garbageBytes = 0;
   /** The number of files that have been deleted. */
   removals = 0;
-  private appender: AppendFile | undefined;
+
   readonly reader: FileReader;
   /** The files in which a read has failed. They receive no more blocks (`storage/values/evacuation.ts`). */
   readonly corrupt = new Set<ValueFile>();
@@ -60,7 +73,8 @@ export class ValueFiles {
     for (const file of listed) this.add(file);
     const present = await this.listPresent();
     const last = listed.at(-1);
-    this.active = last;
+    this.heads[0].file = last;
+    this.heads[0].number = last?.number;
     const tail = last && (await this.read(last.number, last.lengthBytes - 1, 1).catch(catchCorruption));
     if (present.size > 0) await this.readSuspects();
     if (tail instanceof Error) await this.markSuspect(last!.number, tail);
@@ -78,35 +92,43 @@ export class ValueFiles {
   }
 
   /**
-   * Appends the chunks durably to the active file, or to a new file with the given number if there is none.
-   * Returns that file, or undefined if the disk is full or the active file is gone.
+   * Appends the chunks durably to the head's file, or to a new file with the given number if it has none. Returns
+   * that file, or undefined if the disk is full or the head's file is gone.
    */
-  async append(number: number, chunks: readonly Buffer[]): Promise<ValueFile | undefined> {
-    const file = this.active ?? { number, lengthBytes: 0, garbageBytes: 0 };
+  async append(head: LogHead, number: number, chunks: readonly Buffer[]): Promise<ValueFile | undefined> {
+    const file = head.file ?? { number, lengthBytes: 0, garbageBytes: 0 };
+    head.number = number;
     try {
-      this.appender ??= await (this.active === undefined ? this.create(number) : this.openActive());
-      if (this.appender.lengthBytes !== file.lengthBytes) await this.appender.truncate(file.lengthBytes);
-      await this.appender.append(chunks, { syncLater: chunks.length > 1 });
+      head.appender ??= await (head.file === undefined ? this.create(number) : this.openToAppend(number));
+      if (head.appender.lengthBytes !== file.lengthBytes) await head.appender.truncate(file.lengthBytes);
+      await head.appender.append(chunks, { syncLater: chunks.length > 1 });
     } catch (error) {
       if (isCorruption(error)) return void (await this.markSuspect(file.number, error));
       if (!isDiskFull(error)) throw error;
-      await this.appender?.truncate(file.lengthBytes);
+      await head.appender?.truncate(file.lengthBytes);
       return undefined;
     }
-    await this.appender.sync();
-    if (this.active === undefined) this.add(file);
-    this.active = file;
-    this.totalBytes += this.appender.lengthBytes - file.lengthBytes;
-    file.lengthBytes = this.appender.lengthBytes;
+    await head.appender.sync();
+    if (head.file === undefined) this.add(file);
+    head.file = file;
+    head.appendedBytes = head.appender.lengthBytes - file.lengthBytes;
+    this.totalBytes += head.appendedBytes;
+    file.lengthBytes = head.appender.lengthBytes;
     return file;
   }
 
-  /** Stops appending to the active file. */
-  async seal(): Promise<void> {
-    const { appender } = this;
-    this.active = undefined;
-    this.appender = undefined;
-    await appender?.close();
+  isActive(file: ValueFile): boolean {
+    return this.heads.some((head) => head.file === file);
+  }
+
+  /** Stops appending to the files that `selects` accepts, or to all. */
+  async seal(selects?: (file: ValueFile) => boolean): Promise<void> {
+    for (const head of this.heads) {
+      const { file, appender } = head;
+      if (selects !== undefined && (file === undefined || !selects(file))) continue;
+      Object.assign(head, new LogHead());
+      await appender?.close();
+    }
   }
 
   /** Returns true if the file is part of the log, and is not known to be corrupt. */
@@ -190,8 +212,8 @@ export class ValueFiles {
     return bytes;
   }
 
-  private openActive(): Promise<AppendFile> {
-    const path = valueFilePath(this.active!.number);
+  private openToAppend(number: number): Promise<AppendFile> {
+    const path = valueFilePath(number);
     return this.files.open(path).catch((error) => Promise.reject(toReadError(path, error)));
   }
 

@@ -35,11 +35,9 @@ export class ValueWriter {
   readonly written = { rows: 0, bulkRows: 0, logBytes: 0, insertedLogBytes: 0 };
   /** Incremented each time a batch has been written to the tree. */
   version = 0;
-  private unsampledBytes = 0;
+
   /** True if the tree rejected the latest batch. */
   private isInDoubt = false;
-  /** The number of bytes that the batch in progress has appended to the active file. */
-  private appendedBytes = 0;
   private lockTail: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -72,7 +70,8 @@ export class ValueWriter {
   async write(batch: EngineBatch, options: Omit<WriteOptions, 'sync'>): Promise<void> {
     const logged = this.isSeparating ? await this.appendValues(batch) : undefined;
     const rows = logged ?? (await this.keepValuesInTree(batch));
-    if (options.isInsertOnly) this.written.insertedLogBytes += this.appendedBytes;
+    if (options.isInsertOnly)
+      for (const head of this.files.heads) this.written.insertedLogBytes += head.appendedBytes;
     await this.writeTree(rows, options);
     if (options.isInsertOnly) return;
     this.written.rows += rows.rowCount;
@@ -131,35 +130,51 @@ export class ValueWriter {
       rows.release();
     } catch (error) {
       this.isInDoubt = true;
-      // The samples were rejected with the batch, so the survey cannot find this garbage.
-      if (this.appendedBytes > 0) this.files.addGarbage(this.files.active!, this.appendedBytes);
+      this.abandonAppends();
       throw error;
     } finally {
-      this.appendedBytes = 0;
+      for (const head of this.files.heads) head.appendedBytes = 0;
       this.version++;
+    }
+  }
+
+  /** The samples are lost with the batch, so the survey cannot find this garbage. */
+  private abandonAppends(): void {
+    for (const head of this.files.heads) {
+      if (head.appendedBytes > 0) this.files.addGarbage(head.file!, head.appendedBytes);
+      head.appendedBytes = 0;
     }
   }
 
   /** Appends the large values to the log, and returns the rows for the tree, or undefined if the disk is full. */
   private async appendValues(batch: EngineBatch): Promise<SeparatedBatch | undefined> {
     const { files, progress } = this;
-    const { active } = files;
-    if (active && (active.lengthBytes >= this.deps.settings.fileBytes || files.corrupt.has(active)))
-      await files.seal();
-    const offset = files.active?.lengthBytes ?? 0;
-    const unsampledBytes = offset === 0 ? 0 : this.unsampledBytes;
-    const tail: LogTail = { file: files.active?.number ?? progress.nextFile, offset, unsampledBytes };
-    const rows = await this.separate(batch, tail);
-    const blocks = rows.logBytes();
-    if (blocks.length === 0) return rows;
-    const file = await files.append(tail.file, blocks);
-    if (file === undefined) return undefined;
-    this.unsampledBytes = tail.unsampledBytes;
-    this.appendedBytes = tail.offset - offset;
-    this.written.logBytes += this.appendedBytes;
-    progress.nextFile = Math.max(progress.nextFile, file.number + 1);
-    // The file row goes last, because `ReopeningEngine` recognizes a batch by its last row.
-    for (const row of [...this.progressRows(), fileRow(file)]) rows.addToTree(row);
+    await files.seal((file) => file.lengthBytes >= this.deps.settings.fileBytes || files.corrupt.has(file));
+    let unused = files.heads.reduce((next, { number = 0 }) => Math.max(next, number + 1), progress.nextFile);
+    const tails = files.heads.map(
+      ({ file, number, unsampledBytes }): LogTail => ({
+        file: number ?? unused++,
+        offset: file?.lengthBytes ?? 0,
+        unsampledBytes,
+        blocks: new Slabs(),
+      }),
+    );
+    const rows = await this.separate(batch, tails);
+    const grown: ValueFile[] = [];
+    for (const [at, head] of files.heads.entries()) {
+      const tail = tails[at]!;
+      const blocks = tail.blocks.contents();
+      if (blocks.length === 0) continue;
+      const file = await files.append(head, tail.file, blocks);
+      if (file === undefined) return void this.abandonAppends();
+      head.unsampledBytes = tail.unsampledBytes;
+      this.written.logBytes += head.appendedBytes;
+      progress.nextFile = Math.max(progress.nextFile, file.number + 1);
+      grown.push(file);
+    }
+    // A file row goes last, because `ReopeningEngine` recognizes a batch by its last row.
+    if (grown.length > 0)
+      for (const row of [...this.progressRows(), ...grown.map(fileRow)]) rows.addToTree(row);
     return rows;
   }
 
@@ -168,7 +183,7 @@ export class ValueWriter {
    * migration moves the values later.
    */
   private async keepValuesInTree(batch: EngineBatch): Promise<SeparatedBatch> {
-    const rows = await this.separate(batch, undefined);
+    const rows = await this.separate(batch, []);
     if (!rows.hasLargeValues || this.progress.migrateFrom?.equals(FIRST_KEY)) return rows;
     this.progress.migrateFrom = FIRST_KEY;
     // Without a stored row, a restart finds out by itself that there is data to migrate.
@@ -176,9 +191,9 @@ export class ValueWriter {
     return rows;
   }
 
-  private async separate(batch: EngineBatch, tail: LogTail | undefined): Promise<SeparatedBatch> {
+  private async separate(batch: EngineBatch, tails: readonly LogTail[]): Promise<SeparatedBatch> {
     const { env, settings, layout } = this.deps;
-    const rows = new SeparatedBatch(settings, layout, tail);
+    const rows = new SeparatedBatch(settings, layout, tails);
     let [sliceRows, sliceBytes] = [0, 0];
     const packed = new Slabs();
     for (const row = PackedBatch.from(batch, packed).cursor(); row.advance(); ) {

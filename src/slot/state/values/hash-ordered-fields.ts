@@ -134,7 +134,7 @@ export class EditableHashOrderedFields extends HashOrderedFields implements Omit
   putAll(pairs: readonly Pair[]): number {
     const [first] = pairs;
     if (pairs.length === 1) return this.put(first!.key, first!.value) === undefined ? 1 : 0;
-    return this.replace(pairs).filter((before) => before === undefined).length;
+    return this.replace(pairs).reduce((added, before) => added + Number(before === undefined), 0);
   }
 
   putStored(members: readonly Pair[]): number {

@@ -91,6 +91,13 @@ export class InlineOrdered implements EditableOrdered {
 
   change(changes: readonly Change[]): readonly (Buffer | undefined)[] {
     const { keys, values } = this.root;
+    if (keys.length === 0 && changes.length > 0 && changes.every(({ value }) => value !== undefined)) {
+      this.root = inlinePairs(
+        changes.map(({ key }) => toLatin1(key)),
+        changes.map(({ value }) => toLatin1(value!)),
+      );
+      return changes.map(() => undefined);
+    }
     const changedKeys: string[] = [];
     const changedValues: string[] = [];
     let copied = 0;
