@@ -21,7 +21,8 @@ const RATIO_MIN = 0.5;
 const CLIENTS = 16;
 const QUERIES = 2000;
 const RECALL_QUERIES = 100;
-const ROUNDS = 3;
+const ROUNDS = 5;
+const WARM_UP_SECONDS = 10;
 
 type Command = readonly [name: string, ...args: Argument[]];
 
@@ -133,6 +134,8 @@ export async function runVectors(args: readonly string[]): Promise<Verdict> {
           recall: await measureRecall(product, effort, blobs, neighbors),
           rounds: [],
         });
+    for (const product of products)
+      await measureRate(levels.find((level) => level.product === product)!, blobs, WARM_UP_SECONDS);
     for (let round = 0; round < ROUNDS; round++)
       for (const level of levels) level.rounds.push(await measureRate(level, blobs, seconds));
     const data = `${count} vectors of ${DIMENSIONS} dimensions in ${clusters} clusters, cosine distance.`;
@@ -189,7 +192,7 @@ async function measureRate(
 }
 
 function compare(report: Report, levels: readonly Level[], setup: string): void {
-  const method = `${CLIENTS} clients, median of ${ROUNDS} rounds. The load average was ${loadavg()[0]!.toFixed(1)}.`;
+  const method = `${CLIENTS} clients, median of ${ROUNDS} rounds after ${WARM_UP_SECONDS} s of warm-up. The load average was ${loadavg()[0]!.toFixed(1)}.`;
   const addRow = startTable(report, {
     name: 'vectors',
     notes: [setup, method],

@@ -295,6 +295,8 @@ export function* encodeIncrementally(
       if (isSmallEntry(entry)) for (const element of entry) encodeReply(element, dialect, out);
       else yield* encodeEach(entry, dialect, out);
     }
+  } else if (reply.kind === 'either' && dialect !== 'peer') {
+    yield* encodeIncrementally(dialect === 2 ? reply.resp2 : reply.resp3, dialect, out);
   } else if (reply.kind === 'bulk') {
     const { bytes } = reply;
     writeBulkHeader(bytes, out);

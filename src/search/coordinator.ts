@@ -13,6 +13,7 @@ import { Reservation } from '../runtime/memory/account.js';
 import { maxOf, pushAll, sumOf } from '../util/lists.js';
 import { quote } from './arguments.js';
 import type { QueryOptions, QuerySettings } from './commands/query-options.js';
+import type { ConcurrencyLimiter } from './concurrency-limiter.js';
 import { type Catalog, findIndex, signatureOf } from './index/catalog.js';
 import { findField, type IndexDefinition } from './index/definition.js';
 import {
@@ -39,7 +40,6 @@ import { HIT_BYTES } from './query/loading.js';
 import { byKnnDistance, hitOrder } from './query/ordering.js';
 import { parseQuery } from './query/parser.js';
 import type { Query } from './query/syntax.js';
-import type { QueryLimiter } from './query-limiter.js';
 import { sortInSteps } from './storage/sorting.js';
 import { timeSlices } from './storage/task.js';
 
@@ -58,7 +58,7 @@ type RequestPlan = (index: IndexDefinition) => (slot: number, slotCount: number)
 /** What a node keeps for a table between commands. */
 export interface TableState {
   catalog?: Catalog;
-  readonly limiter: QueryLimiter;
+  readonly limiter: ConcurrencyLimiter;
   /** Shared by all tables of the node. */
   readonly settings: QuerySettings;
 }
@@ -80,6 +80,8 @@ export interface SearchTable {
   requireOption(name: string): void;
   /** Runs a single-key command as if the client had sent it. */
   execute(argv: Args): Promise<Reply>;
+  /** Deletes a key unless it has left the index, is locked or has moved. The reply is the number of deleted keys. */
+  unlinkIndexed(indexId: number, key: Buffer): Promise<Reply>;
   /** Returns true if the user's ACL rules allow the command on every key with these prefixes. */
   mayAccessPrefixes(command: Args, prefixes: readonly string[], access: 'read' | 'write'): boolean;
 }
@@ -98,6 +100,7 @@ export class Coordinator {
   /** The memory of the command's results. `SearchService` releases it. */
   readonly memory: Reservation;
   private deadlineMs: number | undefined;
+  private hasOwnTimeout = false;
 
   constructor(
     readonly table: SearchTable,
@@ -117,6 +120,7 @@ export class Coordinator {
     const arrivedMs = env.monotonicMs();
     const start = (): Promise<Result> => {
       this.deadlineMs = (hasOwnTimeout ? arrivedMs : env.monotonicMs()) + timeoutMs;
+      this.hasOwnTimeout = hasOwnTimeout === true;
       return query();
     };
     return this.state.limiter.run(start, hasOwnTimeout ? timeoutMs : undefined);
@@ -148,7 +152,11 @@ export class Coordinator {
       const reconciled = reconcile(current, others);
       const changed = reconciled ?? change(current);
       if (changed === undefined) return;
-      const catalog = { ...changed, version: Math.max(changed.version, current.version) + 1 };
+      const catalog = {
+        ...changed,
+        version: Math.max(changed.version, current.version) + 1,
+        ...(this.table.hasSegments && { nonce: this.table.env.random.u32() }),
+      };
       const write: IndexWrite = { kind: 'setCatalog', catalog, expectedSignature: signatureOf(current) };
       const [isApplied] = await this.send<boolean>('index', 'first', write);
       if (isApplied) await this.copyCatalog(catalog);
@@ -302,7 +310,9 @@ export class Coordinator {
     const newId = (): number => env.random.u32() * 2 ** 20 + env.random.below(2 ** 20);
     for (let [id, hits] = [newId(), [] as unknown[]]; ; ) {
       const reply = requireMessage(
-        await ask(encodeMessage(hasSegments ? { ...read, call: { id, received: hits.length } } : read)),
+        await this.inTime(
+          ask(encodeMessage(hasSegments ? { ...read, call: { id, received: hits.length } } : read)),
+        ),
       );
       const answer = fromReply<SlotAnswer<Partial<ListResult<unknown>> | null>>(reply);
       if ('isLost' in answer) [id, hits] = [newId(), []];
@@ -320,6 +330,15 @@ export class Coordinator {
     }
   }
 
+  /** The client's TIMEOUT may be shorter than the wait for a leader. */
+  private inTime(reply: Promise<Reply>): Promise<Reply> {
+    if (!this.hasOwnTimeout) return reply;
+    return new Promise((resolve, reject) => {
+      const timer = this.table.env.after(this.remainingMs, () => reject(new CommandError(TIMEOUT_MESSAGE)));
+      reply.then(resolve, reject).finally(() => timer.cancel());
+    });
+  }
+
   private repair(catalog: Catalog, newestVersion: number): Promise<void> {
     return newestVersion < catalog.version ? this.copyCatalog(catalog) : this.changeCatalog(() => undefined);
   }
@@ -330,7 +349,9 @@ export class Coordinator {
     message: IndexRead | IndexWrite,
   ): Promise<readonly Value[]> {
     const bytes = encodeMessage(message);
-    return this.table.exchange(kind, to, async (ask) => fromReply<Value>(requireMessage(await ask(bytes))));
+    return this.table.exchange(kind, to, async (ask) =>
+      fromReply<Value>(requireMessage(await this.inTime(ask(bytes)))),
+    );
   }
 }
 

@@ -7,19 +7,26 @@ import { CommandError } from '../commands/core/command-spec.js';
 import type { Env, Timer } from '../runtime/env.js';
 import { Reservation } from '../runtime/memory/account.js';
 import type { DerivedIndex, IndexHost } from '../slot/model/secondary-index.js';
+import { ConcurrencyLimiter } from './concurrency-limiter.js';
 import { type Call, type ListResult, type SlotAnswer, TIMEOUT_MESSAGE } from './messages.js';
-import { QueryLimiter } from './query-limiter.js';
 import { type Pause, timeSlices } from './storage/task.js';
 
 const NAME = 'reads';
-/** For all slots of a node. More would only lengthen each event loop iteration. */
+/** For all slots of one table on a node. More would only lengthen each event loop iteration. */
 const CONCURRENT_READS_MAX = 8;
 const SLICE_MS = 0.5;
 const PART_BYTES = 256 * 1024;
 /** In units of the request timeout: how long a request waits, and when a search that nobody asks for is canceled. */
 const WAITS = { reply: 0.25, abandoned: 3 };
 
-const limiters = new WeakMap<Env, QueryLimiter>();
+const limiters = new WeakMap<Env, Map<number, ConcurrencyLimiter>>();
+
+function limiterOf({ env, tableId }: IndexHost): ConcurrencyLimiter {
+  const byTable = limiters.get(env) ?? new Map<number, ConcurrencyLimiter>();
+  if (!byTable.has(tableId))
+    limiters.set(env, byTable.set(tableId, new ConcurrencyLimiter(env, CONCURRENT_READS_MAX)));
+  return byTable.get(tableId)!;
+}
 
 export type Search = (memory: Reservation, pause: Pause) => Promise<object>;
 
@@ -41,11 +48,16 @@ export class RunningReads implements DerivedIndex {
   private constructor(private readonly host: IndexHost) {}
 
   /** Returns a `SlotAnswer` as JSON. A coordinator of feature level 7 sends no `call`, and gets the whole result at once. */
-  async answer(call: Call | undefined, timeoutMs: number, search: Search): Promise<string> {
+  async answer(
+    call: Call | undefined,
+    timeoutMs: number,
+    search: Search,
+    isQueued: boolean,
+  ): Promise<string> {
     const { host, reads } = this;
     const { id, received } = call ?? { id: host.env.random.float(), received: 0 };
     if (!reads.has(id) && received > 0) return JSON.stringify({ isLost: true } satisfies SlotAnswer<never>);
-    const read = reads.get(id) ?? this.start(id, timeoutMs, search);
+    const read = reads.get(id) ?? this.start(id, timeoutMs, search, isQueued);
     let hasMore = false;
     try {
       read.timer?.cancel();
@@ -69,14 +81,18 @@ export class RunningReads implements DerivedIndex {
     }
   }
 
+  has({ id }: Call): boolean {
+    return this.reads.has(id);
+  }
+
   close(): void {
     for (const id of this.reads.keys()) this.end(id);
   }
 
-  private start(id: number, timeoutMs: number, search: Search): RunningRead {
+  private start(id: number, timeoutMs: number, search: Search, isQueued: boolean): RunningRead {
     const { host } = this;
     const { env } = host;
-    if (!limiters.has(env)) limiters.set(env, new QueryLimiter(env, CONCURRENT_READS_MAX));
+
     const [memory, deadlineMs] = [new Reservation(env.memory.queries), env.monotonicMs() + timeoutMs];
     const run = async (): Promise<void> => {
       await host.yieldIfDue();
@@ -90,7 +106,7 @@ export class RunningReads implements DerivedIndex {
       await pause();
       read.result = await search(memory, pause);
     };
-    const read: RunningRead = { memory, outcome: limiters.get(env)!.run(run, timeoutMs) };
+    const read: RunningRead = { memory, outcome: isQueued ? limiterOf(host).run(run, timeoutMs) : run() };
     read.outcome.then(
       () => this.reads.get(id) === read || memory.release(),
       () => memory.release(),

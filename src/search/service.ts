@@ -21,9 +21,9 @@ import { type NewIndex, parseCreate } from './commands/schema.js';
 import { search } from './commands/search.js';
 import { spellCheck } from './commands/spelling.js';
 import { changeDictionary, dumpDictionary, dumpSynonyms, updateSynonyms } from './commands/word-lists.js';
+import { ConcurrencyLimiter } from './concurrency-limiter.js';
 import { Coordinator, type SearchTable, type TableState } from './coordinator.js';
 import { coversKey } from './index/definition.js';
-import { QueryLimiter } from './query-limiter.js';
 
 type Handler = (coordinator: Coordinator, input: ArgumentReader) => Promise<Reply>;
 
@@ -79,7 +79,7 @@ export class SearchService {
   private stateOf({ tableId, env }: SearchTable): TableState {
     if (!this.tables.has(tableId))
       this.tables.set(tableId, {
-        limiter: new QueryLimiter(env, CONCURRENT_QUERIES_MAX),
+        limiter: new ConcurrencyLimiter(env, CONCURRENT_QUERIES_MAX),
         settings: this.settings,
       });
     return this.tables.get(tableId)!;

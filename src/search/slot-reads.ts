@@ -33,7 +33,8 @@ import { SlotIndexes } from './writer/slot-indexes.js';
 export async function answerRead(reader: TaskReader, message: SlotRead): Promise<Reply> {
   const record = readIndexRecord(reader.host.records);
   const index = record.catalog.indexes.find(({ id }) => id === message.indexId);
-  if (index === undefined || signatureOf(record.catalog) !== message.signature)
+  const hasStarted = message.call !== undefined && RunningReads.of(reader.host).has(message.call);
+  if (index === undefined || (!hasStarted && signatureOf(record.catalog) !== message.signature))
     return toReply({ staleVersion: record.catalog.version });
   try {
     if (usesPostings(readManifest(reader.host.records, index.id)))
@@ -44,7 +45,9 @@ export async function answerRead(reader: TaskReader, message: SlotRead): Promise
       message.kind === 'query' ? message.query.timeoutMs : (message.timeoutMs ?? DEFAULT_TIMEOUT_MS);
     const search: Search = (memory, pause) =>
       readSegments({ writer, memory, pause, nowMs }, index, message, timeoutMs);
-    return latin1(await RunningReads.of(host).answer(message.call, timeoutMs, search));
+    return latin1(
+      await RunningReads.of(host).answer(message.call, timeoutMs, search, message.kind !== 'info'),
+    );
   } catch (error) {
     if (error instanceof CommandError || error instanceof OutOfMemory)
       return toReply({ error: error.message });

@@ -37,7 +37,7 @@ import { hasKeylessCommand, keysIncludingWatched, type RequestBody } from './mod
 import type { BlockingRules } from './model/state-machine.js';
 import { type View, WriteAttempted } from './model/txn.js';
 import { ReadOnlyFastPath } from './read-only-fast-path.js';
-import { LockQueue, type LockQueueListener } from './requests/lock-queue.js';
+import { isSearch, LockQueue, type LockQueueListener } from './requests/lock-queue.js';
 import {
   PendingRead,
   type PendingRequest,
@@ -225,6 +225,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     expectedRange?: Interval,
     trackingNodeId?: number,
   ): readonly R[] | undefined {
+    // A search nearly always needs a task, and finding that out costs an exception.
+    if (isSearch(body)) return undefined;
     const isUpToDate = this.canReadNow(session, body, expectedTerm, expectedRange, trackingNodeId);
     return isUpToDate ? this.reads.tryNow(body) : undefined;
   }

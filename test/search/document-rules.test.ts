@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Coordinator } from '../../src/search/coordinator.js';
+import { toArgs } from '../../src/util/bytes.js';
 import { withPipeline } from './client.js';
 
 test('a document enters and leaves the index when the result of FILTER changes', () =>
@@ -31,3 +33,22 @@ test('documents have their own language, score and payload, also after partial u
       assert.equal(await last(`HSET b ${n % 2 ? 't' : 'n'} ${n}`, best), '2,b,0.75');
     assert.equal(await last('HSET b s invalid', best), '2,a,0.5');
   }));
+
+for (const command of ['FT.DROPINDEX i DD', 'FT.DEL i a'])
+  test(`${command} keeps a document that leaves the index after it was found`, (context) =>
+    withPipeline(2, async (send) => {
+      await send(`FT.CREATE i FILTER '@s == "trash"' SCHEMA s TAG`, 'HSET a s trash', 'HSET b s trash');
+      const { query } = Coordinator.prototype;
+      context.mock.method(Coordinator.prototype, 'query').mock.mockImplementationOnce(async function (
+        this: Coordinator,
+        ...args
+      ) {
+        const result = await query.apply(this, args);
+        await this.table.execute(toArgs('hset', 'a', 's', 'keep'));
+        return result;
+      });
+      assert.deepEqual(
+        await send(command, 'HGET a s', 'EXISTS b'),
+        command.endsWith('DD') ? ['OK', 'keep', 0] : [0, 'keep', 1],
+      );
+    }));

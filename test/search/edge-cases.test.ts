@@ -5,6 +5,7 @@ import { decodeIndexRecord } from '../../src/search/index/catalog.js';
 import { encodeMessage } from '../../src/search/messages.js';
 import { internalBatch } from '../../src/slot/model/request-body.js';
 import { INDEX_RECORD } from '../../src/slot/model/secondary-index.js';
+import { withPipeline } from './client.js';
 import { range } from './model.js';
 import { withSearchCluster } from './scenario.js';
 import type { SearchWorkload } from './workload.js';
@@ -68,4 +69,21 @@ test('a catalog change that the first slot lacks, as after a point-in-time resto
     assert.deepEqual(await workload.run(words('FT.CREATE sizes SCHEMA size TAG title TEXT')), ['OK']);
     const searches = [count('@size:{big}', 'sizes'), count('@color:{red}', 'lost')];
     assert.deepEqual(await workload.run(...searches), [[20], [20]]);
+  }));
+
+test('TOLIST follows SORTBY, a synonym can be a phrase, and each alias of a field can be highlighted', () =>
+  withPipeline(2, async (send) => {
+    const last = async (...lines: string[]) => String((await send(...lines)).at(-1));
+    await send(
+      'FT.CREATE i SCHEMA t AS a TEXT t AS b TEXT NOSTEM n NUMERIC',
+      'HSET x t dogs n 1',
+      "HSET y t 'New York' n 3",
+      'HSET z n 2',
+    );
+    assert.equal(
+      await last('FT.AGGREGATE i * SORTBY 2 @n DESC GROUPBY 0 REDUCE TOLIST 1 @n AS l'),
+      '1,l,3,2,1',
+    );
+    assert.equal(await last("FT.SYNUPDATE i g nyc 'new york'", 'FT.SEARCH i nyc NOCONTENT'), '1,y');
+    assert.equal(await last('FT.SEARCH i @a:dogs RETURN 1 a HIGHLIGHT FIELDS 1 a'), '1,x,a,<b>dogs</b>');
   }));

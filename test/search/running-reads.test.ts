@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { pause } from '../../src/runtime/env.js';
+import { Coordinator } from '../../src/search/coordinator.js';
 import { HitSearch } from '../../src/search/engine/hits.js';
 import { RunningReads } from '../../src/search/running-reads.js';
 import type { SimCluster } from '../sim/sim-cluster.js';
@@ -51,4 +52,37 @@ test('a large result arrives in parts, and starts over if the slot has lost it',
     const areContinued = mock.calls.map(({ arguments: [call] }) => call!.received > 0);
     assert.deepEqual(areContinued, [false, true, false, true, true]);
     assert.equal(queryMemoryOf(sim), 0);
+  }));
+
+test('a query continues when an unrelated part of the catalog changes', (context) =>
+  withPipeline(1, async (send, sim) => {
+    await send(CREATE, 'HSET a n 1');
+    const { requestTimeoutMs } = sim.scenario.node.slot;
+    const searches = delaySearches(context, sim, requestTimeoutMs);
+    const { query } = Coordinator.prototype;
+    context.mock.method(
+      Coordinator.prototype,
+      'query',
+      async function (this: Coordinator, ...args: Parameters<typeof query>) {
+        const result = query.apply(this, args);
+        await pause(this.table.env, requestTimeoutMs / 8);
+        await this.changeCatalog((catalog) => ({ ...catalog, dictionaries: [['d', ['word']]] }));
+        return result;
+      },
+    );
+    assert.deepEqual(await send('FT.SEARCH i * NOCONTENT', 'FT.DICTDUMP d'), [[1, 'a'], ['word']]);
+    assert.equal(searches.callCount(), 1);
+  }));
+
+test('a node does not mistake a catalog that was lost for a later one with the same version', (context) =>
+  withPipeline(1, async (send) => {
+    await send('FT.CREATE orders SCHEMA n NUMERIC', 'HSET a n 1');
+    const { readCatalog } = Coordinator.prototype;
+    context.mock.method(Coordinator.prototype, 'readCatalog').mock.mockImplementationOnce(async function (
+      this: Coordinator,
+    ) {
+      const catalog = await readCatalog.call(this);
+      return { ...catalog, nonce: catalog.nonce! + 1, indexes: [{ ...catalog.indexes[0]!, name: 'lost' }] };
+    });
+    assert.match(String(await send('FT.SEARCH lost *')), /no such index/);
   }));

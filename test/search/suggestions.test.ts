@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withPipeline } from './client.js';
+import { withSearchCluster } from './scenario.js';
 
 test('suggestions are ranked by score and length, ignore case, and allow one typo', () =>
   withPipeline(2, async (send) => {
@@ -37,4 +38,14 @@ test('a dictionary is a key that can be dumped, and that disappears with its las
       0,
     ]);
     assert.match(String(await send('FT.SUGLEN text')), /WRONGTYPE/);
+  }));
+
+test('a fuzzy lookup ends for text that is not UTF-8', () =>
+  withSearchCluster(1, 0, { machines: 1, replicas: 1 }, async (workload) => {
+    const texts = ['\xff', '\xff\xff', '\xe9t\xe9', 'a\xff', '\xf0\x9f'];
+    await workload.run(...texts.map((text) => ['FT.SUGADD', 's', text, '1']));
+    for (const text of texts) {
+      const [found] = await workload.run(['FT.SUGGET', 's', text, 'FUZZY']);
+      assert.ok((found as string[]).includes(text), text);
+    }
   }));

@@ -7,8 +7,6 @@ import { decodeSuggestion, type Suggestion } from './suggestion-storage.js';
 /** As in Redis, a suggestion that equals the prefix has this score, and a typo divides a score by e squared. */
 const EXACT_SCORE = 2 ** 31;
 const TYPO_FACTOR = 1 / (Math.E * Math.E);
-/** UTF-8 never contains this byte. */
-const AFTER_ALL = Buffer.of(0xff);
 
 type Ranks = readonly [from: number, to: number];
 
@@ -45,7 +43,11 @@ export function complete(
 
 function ranksOf(rows: Ordered, prefix: string): Ranks {
   const bytes = Buffer.from(prefix);
-  return [rows.countBelow(bytes), rows.countBelow(Buffer.concat([bytes, AFTER_ALL]))];
+  if (bytes.length === 0) return [0, rows.count];
+  const successor = Buffer.from(bytes);
+  // UTF-8 never contains 0xff, so this cannot overflow.
+  successor[bytes.length - 1]!++;
+  return [rows.countBelow(bytes), rows.countBelow(successor)];
 }
 
 /** Tries every deletion, and the insertions and replacements of the characters that occur at each position. */
@@ -54,9 +56,9 @@ function* fuzzyRanks(rows: Ordered, characters: readonly string[]): Generator<Ra
     const [head, tail] = [characters.slice(0, at).join(''), characters.slice(at + 1).join('')];
     yield ranksOf(rows, head + tail);
     for (let [rank, to] = ranksOf(rows, head); rank < to; ) {
-      const [next] = rows.at(rank)!.key.toString().slice(head.length);
+      const [next = '\0'] = rows.at(rank)!.key.toString().slice(head.length);
       if (next !== '\0') yield* [tail, character + tail].map((rest) => ranksOf(rows, head + next + rest));
-      [, rank] = ranksOf(rows, head + next);
+      rank = Math.max(rank + 1, ranksOf(rows, head + next)[1]);
     }
   }
 }

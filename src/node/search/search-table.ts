@@ -2,10 +2,11 @@
 
 import { SEARCH_LEVEL, SEGMENTS_LEVEL, SKIP_INITIAL_SCAN_LEVEL } from '../../cluster/features.js';
 import { type Args, CommandError } from '../../commands/core/command-spec.js';
-import type { Reply } from '../../resp/reply.js';
+import { integer, type Reply } from '../../resp/reply.js';
 import { pause } from '../../runtime/env.js';
 import type { SearchTable } from '../../search/coordinator.js';
 import { internalBatch } from '../../slot/model/request-body.js';
+import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import { outcomeToReply, TABLE_DROPPED } from '../routing/error-replies.js';
 import { REROUTE_PAUSE_MS } from '../routing/reroute.js';
 import { type SessionQueue, sendToSlot } from '../routing/session-queue.js';
@@ -28,7 +29,8 @@ export async function openSearchTable(client: SearchClient): Promise<SearchTable
   await new Promise<void>((resolve) => queue.afterPendingRequests(resolve));
   const { env, settings } = queue.router;
   const exchange: SearchTable['exchange'] = async (kind, to, talk) => {
-    for (let deadlineMs: number | undefined; ; await pause(env, REROUTE_PAUSE_MS)) {
+    let tried: { readonly layout: string; readonly untilMs: number } | undefined;
+    for (; ; await pause(env, REROUTE_PAUSE_MS)) {
       const topology = client.topology();
       const groups = topology.tableById(tableId)?.groups;
       if (groups === undefined) return [await talk(async () => TABLE_DROPPED, 0, 1)];
@@ -50,12 +52,35 @@ export async function openSearchTable(client: SearchClient): Promise<SearchTable
         talk(askerOf(groupId), at, groups.length),
       );
       await Promise.allSettled(talks);
+      if (!hasMoved) return Promise.all(talks);
       // After a split or merge, the exchange starts over with all slots of the new layout.
-      deadlineMs ??= env.monotonicMs() + settings.noLeaderTimeoutMs;
-      if (!hasMoved || env.monotonicMs() >= deadlineMs) return Promise.all(talks);
+      const layout = groups.map(({ groupId }) => groupId).join();
+      if (tried?.layout !== layout)
+        tried = { layout, untilMs: env.monotonicMs() + settings.noLeaderTimeoutMs };
+      if (env.monotonicMs() >= tried.untilMs) return Promise.all(talks);
     }
   };
   const requireOption = (name: string): void => requireLevel(name, SKIP_INITIAL_SCAN_LEVEL);
   const hasSegments = client.topology().featureLevel >= SEGMENTS_LEVEL;
-  return { tableId, env, user, hasSegments, exchange, execute, requireOption, mayAccessPrefixes };
+  return {
+    tableId,
+    env,
+    user,
+    hasSegments,
+    exchange,
+    execute,
+    unlinkIndexed: (indexId, key) => unlinkIndexed(client, indexId, key),
+    requireOption,
+    mayAccessPrefixes,
+  };
+}
+
+async function unlinkIndexed(client: SearchClient, indexId: number, key: Buffer): Promise<Reply> {
+  const topology = client.topology();
+  const table = topology.tableById(client.tableId);
+  if (table === undefined) return TABLE_DROPPED;
+  const body = internalBatch({ kind: 'evict', keys: [key], onlyVolatile: false, indexId });
+  const groupId = groupIdOfKey(table, key);
+  const outcome = await sendToSlot(client.queue, groupId, 'write', body, topology.expectedRange(groupId));
+  return outcome.kind === 'rejected' && outcome.reason === 'moved' ? integer(0) : outcomeToReply(outcome);
 }

@@ -124,8 +124,8 @@ export async function tagValues(coordinator: Coordinator, input: ArgumentReader)
       throw new CommandError(found === undefined ? 'No such field' : 'Not a tag field');
     return found;
   };
-  return coordinator.inTurn({ timeoutMs: DEFAULT_TIMEOUT_MS }, async () => {
-    const budget = new Budget(coordinator.table.env, DEFAULT_TIMEOUT_MS, coordinator.memory);
+  return coordinator.inTurn(defaultQueryOptions('*', coordinator.settings), async () => {
+    const budget = new Budget(coordinator.table.env, coordinator.remainingMs, coordinator.memory);
     const results = await coordinator.list<TermCount>(name, (index) => ({
       kind: 'terms',
       field: index.fields.indexOf(tagField(index)),

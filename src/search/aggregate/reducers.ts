@@ -110,6 +110,7 @@ class Moments implements Accumulator {
 /** The items of a list count as separate values. */
 class Distinct implements Accumulator {
   private readonly found = new Map<Value, Value>();
+  private isMerged = false;
 
   constructor(
     private readonly name: string,
@@ -119,7 +120,7 @@ class Distinct implements Accumulator {
 
   add(row: Row): void {
     const value = row.get(this.name) ?? null;
-    if (value !== null) this.merge(isList(value) ? value : [value]);
+    if (value !== null) this.include(isList(value) ? value : [value]);
   }
 
   state(): readonly Value[] {
@@ -127,6 +128,11 @@ class Distinct implements Accumulator {
   }
 
   merge(values: readonly Value[]): void {
+    this.isMerged = true;
+    this.include(values);
+  }
+
+  private include(values: readonly Value[]): void {
     for (const value of values) {
       const identity = isList(value) ? `\u0100${identityOf(value)}` : value;
       if (this.found.has(identity)) this.budget.work(sizeOf(value));
@@ -134,9 +140,10 @@ class Distinct implements Accumulator {
     }
   }
 
-  /** A list is sorted, because the order in which its values arrive depends on the segments. */
+  /** A list keeps the order of its rows. That of the slots' values depends on the segments, so those are sorted. */
   result(): Value | Promise<Value> {
-    return this.isCounted ? this.found.size : this.budget.sort(this.state(), compareValues);
+    if (this.isCounted) return this.found.size;
+    return this.isMerged ? this.budget.sort(this.state(), compareValues) : this.state();
   }
 }
 

@@ -2,7 +2,6 @@
 
 import { CommandError } from '../../commands/core/command-spec.js';
 import { latin1, OK, type Reply } from '../../resp/reply.js';
-import { fromLatin1, toArgs } from '../../util/bytes.js';
 import { compileExpression } from '../aggregate/expression.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator } from '../coordinator.js';
@@ -10,6 +9,7 @@ import { type Catalog, findIndex } from '../index/catalog.js';
 import type { IndexDefinition } from '../index/definition.js';
 import { DEFAULT_TIMEOUT_MS } from '../messages.js';
 import { waitForBackfill } from './backfill-wait.js';
+import { DELETION_ATTEMPTS_MAX, unlinkDocument } from './documents.js';
 import { type NewIndex, parseCreate, parseFields } from './schema.js';
 
 /** Every slot keeps the catalog in memory, and rewrites it with each step of a backfill. */
@@ -103,13 +103,9 @@ function requireDroppedIndex(coordinator: Coordinator, catalog: Catalog, name: s
 
 /** The documents are deleted first, so that an interrupted command can be repeated. */
 async function deleteDocuments(coordinator: Coordinator, name: string): Promise<void> {
-  for (
-    let remaining: number | undefined;
-    remaining === undefined || remaining > 0;
-    remaining -= DELETIONS_PER_BATCH
-  ) {
-    const { hits, total } = await coordinator.query(name, (index) => {
-      coordinator.checkAccess(index, 'write');
+  for (let idleRounds = 0, remaining: number | undefined; remaining === undefined || remaining > 0; ) {
+    const { index, hits, total } = await coordinator.query(name, (definition) => {
+      coordinator.checkAccess(definition, 'write');
       const text = { text: '*', filters: [], params: [], dialect: 2 };
       return {
         ...text,
@@ -123,10 +119,13 @@ async function deleteDocuments(coordinator: Coordinator, name: string): Promise<
     // Clients may keep adding documents, so the first count limits the loop.
     remaining ??= total;
     coordinator.memory.release();
-    const replies = await Promise.all(
-      hits.map(({ key }) => coordinator.table.execute(toArgs('unlink', fromLatin1(key)))),
-    );
-    for (const reply of replies) if (reply.kind === 'error') throw new CommandError(reply.text);
+    if (hits.length === 0) return;
+    const areDeleted = await Promise.all(hits.map(({ key }) => unlinkDocument(coordinator, index, key)));
+    const count = areDeleted.filter(Boolean).length;
+    idleRounds = count === 0 ? idleRounds + 1 : 0;
+    if (idleRounds === DELETION_ATTEMPTS_MAX)
+      throw new CommandError('TRYAGAIN the documents are being changed');
+    remaining -= count;
   }
 }
 

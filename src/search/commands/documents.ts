@@ -1,12 +1,15 @@
 /** FT.GET, FT.MGET and FT.DEL. Redis has deprecated them, but client libraries still send them. */
 
+import { CommandError } from '../../commands/core/command-spec.js';
 import { array, integer, latin1, NULL, type Reply } from '../../resp/reply.js';
 import { fromLatin1, toArgs } from '../../util/bytes.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator, MergedResult } from '../coordinator.js';
-import { inSchemaOrder } from '../index/definition.js';
+import { type IndexDefinition, inSchemaOrder } from '../index/definition.js';
 import { loadedBytes } from '../query/loading.js';
 import { defaultQueryOptions } from './query-options.js';
+
+export const DELETION_ATTEMPTS_MAX = 20;
 
 function find(
   coordinator: Coordinator,
@@ -14,7 +17,7 @@ function find(
   inKeys: readonly string[],
   access: 'read' | 'write',
 ): Promise<MergedResult> {
-  const options = defaultQueryOptions('*');
+  const options = defaultQueryOptions('*', coordinator.settings);
   return coordinator.inTurn(options, () =>
     coordinator.query(name, (index) => {
       coordinator.checkAccess(index, access);
@@ -56,6 +59,22 @@ export async function deleteDocument(coordinator: Coordinator, input: ArgumentRe
   const [name, key] = [input.text('index'), input.text('document')];
   input.accept('DD');
   if (input.hasMore) throw input.unknownArgument();
-  const { hits } = await find(coordinator, name, [key], 'write');
-  return hits.length === 0 ? integer(0) : coordinator.table.execute(toArgs('unlink', fromLatin1(key)));
+  for (let attempt = 0; attempt < DELETION_ATTEMPTS_MAX; attempt++) {
+    const { index, hits } = await find(coordinator, name, [key], 'write');
+    if (hits.length === 0 || (await unlinkDocument(coordinator, index, key))) return integer(hits.length);
+  }
+  throw new CommandError('TRYAGAIN the document is being changed');
+}
+
+/** Returns false if the key was not deleted. A write since the query that found it may have taken it out of a filtered index. */
+export async function unlinkDocument(
+  { table }: Coordinator,
+  { id, rules }: IndexDefinition,
+  key: string,
+): Promise<boolean> {
+  const reply = await (rules?.filter === undefined
+    ? table.execute(toArgs('unlink', fromLatin1(key)))
+    : table.unlinkIndexed(id, fromLatin1(key)));
+  if (reply.kind === 'error') throw new CommandError(reply.text);
+  return reply.kind === 'integer' && reply.value === 1;
 }

@@ -53,24 +53,24 @@ export async function search(coordinator: Coordinator, input: ArgumentReader): P
         checkMarkup(request, index, request.returned !== undefined && request.query.dialect < 3);
       return planQuery(request, index);
     });
-    return searchReply(request, hasMarkup(request) ? await withMarkup(coordinator, request, result) : result);
+    const budget = new Budget(coordinator.table.env, coordinator.remainingMs, coordinator.memory);
+    return searchReply(
+      request,
+      hasMarkup(request) ? await withMarkup(request, result, budget) : result,
+      budget,
+    );
   });
 }
 
 async function withMarkup(
-  { table, remainingMs, memory }: Coordinator,
   request: SearchRequest,
   result: MergedResult,
+  budget: Budget,
 ): Promise<MergedResult> {
   const { index, query } = result;
   // With LANGUAGE_FIELD, the documents whose stems match are in the language of the query.
   const language = (index.rules?.languageField && request.query.language) || index.language;
-  const highlighter = new Highlighter(
-    { ...index, language },
-    query.root,
-    request,
-    new Budget(table.env, remainingMs, memory),
-  );
+  const highlighter = new Highlighter({ ...index, language }, query.root, request, budget);
   const load = planQuery(request, index).load.slice(0, request.returned?.length ?? 0);
   const hits: Hit[] = [];
   for (const hit of result.hits) hits.push(await highlighter.apply(hit, load));
@@ -183,10 +183,15 @@ function sortKeyOf({ sortBy }: SearchRequest, index: IndexDefinition, { sortValu
   return latin1((findField(index, sortBy!.name)?.type === 'NUMERIC' ? '#' : '$') + sortValue);
 }
 
-function searchReply(request: SearchRequest, { index, total, hits }: MergedResult): Reply {
+async function searchReply(
+  request: SearchRequest,
+  { index, total, hits }: MergedResult,
+  budget: Budget,
+): Promise<Reply> {
   const { flags } = request;
   const flat: Reply[] = [integer(total)];
-  const results = hits.map((hit) => {
+  const results: Reply[] = [];
+  await budget.forEach(hits, (hit) => {
     const entries: [string, Reply][] = [['id', latin1(hit.key)]];
     if (flags.has('WITHSCORES')) entries.push(['score', double(hit.score)]);
     if (flags.has('WITHPAYLOADS')) entries.push(['payload', payloadOf(index, hit)]);
@@ -196,7 +201,7 @@ function searchReply(request: SearchRequest, { index, total, hits }: MergedResul
       flat,
       entries.map(([, value]) => value),
     );
-    return namedMap([...entries, ['values', EMPTY_ARRAY]]);
+    results.push(namedMap([...entries, ['values', EMPTY_ARRAY]]));
   });
   return either(array(flat), resultsMap(total, results));
 }

@@ -237,6 +237,11 @@ export class HitSearch {
         snapshot.memory.grow(2 * loadedBytes(loaded));
       },
     );
-    return hits.flatMap((hit, at) => (documents[at] === undefined ? [] : { ...hit, ...documents[at] }));
+    const complete: Hit[] = [];
+    await snapshot.task.forEach(
+      hits,
+      (hit, at) => documents[at] && complete.push({ ...hit, ...documents[at] }),
+    );
+    return complete;
   }
 }

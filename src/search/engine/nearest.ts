@@ -14,7 +14,7 @@ import type { Snapshot } from './snapshot.js';
 
 const CANDIDATE_BYTES = 100;
 /** Reading a document takes about as long as scanning this many bytes of packed vectors. */
-const SCANNED_BYTES_PER_DOCUMENT = 100_000;
+const SCANNED_BYTES_PER_DOCUMENT = 25_000;
 const MEASURED_PER_BATCH = { min: 4, max: 256 };
 /** A range has no number of results, so the scan is as thorough as for this many. */
 const RANGE_RESULTS = 10;

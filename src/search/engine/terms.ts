@@ -1,6 +1,7 @@
 /** Finds the terms that match a pattern, by reading only the dictionaries. */
 
 import { AFTER_ALL, STEM_MARK, truncateTerm } from '../index/field-values.js';
+import { isCharacterOrBigram } from '../index/tokenizer.js';
 import { canMatch, literalPrefixOf, TermMatcher } from '../query/patterns.js';
 import type { Pattern } from '../query/syntax.js';
 import type { DocSet } from '../storage/doc-set.js';
@@ -26,7 +27,9 @@ export async function forEachTerm(
   visit: (found: FoundTerm) => void,
 ): Promise<void> {
   if (!canMatch(original)) return;
-  const pattern = { ...original, text: truncateTerm(original.text) };
+  const mark =
+    unit === 'text' && original.kind === 'exact' && isCharacterOrBigram(original.text) ? STEM_MARK : '';
+  const pattern = { ...original, text: mark + truncateTerm(original.text) };
   const prefix = pattern.kind === 'exact' ? pattern.text : literalPrefixOf(pattern);
   const skipsStems = unit === 'text' && pattern.kind !== 'exact';
   const matcher = new TermMatcher(pattern);

@@ -9,7 +9,7 @@ import type { Highlight, Markup } from './options.js';
 import { WordFinder } from './word-finder.js';
 
 export class Highlighter {
-  /** The TEXT fields by identifier. */
+  /** The TEXT fields to which an option applies, by identifier. */
   private readonly fields: ReadonlyMap<string, Field>;
   private readonly finders = new Map<Field, WordFinder>();
 
@@ -20,7 +20,12 @@ export class Highlighter {
     private readonly budget: Budget,
   ) {
     this.fields = new Map(
-      index.fields.filter(({ type }) => type === 'TEXT').map((field) => [field.identifier, field]),
+      index.fields
+        .filter(
+          (field) =>
+            field.type === 'TEXT' && (optionFor(field, markup.highlight) ?? optionFor(field, markup.summary)),
+        )
+        .map((field) => [field.identifier, field]),
     );
   }
 
@@ -41,7 +46,7 @@ export class Highlighter {
     const field = this.fields.get(identifier);
     if (field === undefined) return text;
     const [highlight, summary] = [optionFor(field, markup.highlight), optionFor(field, markup.summary)];
-    if (highlight === undefined && summary === undefined) return text;
+
     const words = await this.finderOf(field).find(text, summary !== undefined);
     if (summary === undefined) return this.mark(text, { start: 0, end: text.length, words }, highlight);
     const fragments = await selectFragments(text, words, summary, budget);

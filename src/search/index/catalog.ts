@@ -10,6 +10,8 @@ import { type IndexDefinition, scannedFieldCount, type WordLists } from './defin
 
 export interface Catalog {
   readonly version: number;
+  /** From feature level 8, a random number for each change, because the version of a lost change is used again. */
+  readonly nonce?: number;
   readonly nextId: number;
   readonly indexes: readonly IndexDefinition[];
   readonly aliases: readonly (readonly [alias: string, indexId: number])[];
@@ -57,8 +59,8 @@ export function encodeIndexRecord({ catalog, revision, backfill, garbage }: Inde
  * Equal signatures mean equal catalogs. The version alone is not enough, because a slot also raises it when it is
  * flushed, which leaves no indexes.
  */
-export function signatureOf({ version, indexes }: Catalog): string {
-  return `${version}:${indexes.length}`;
+export function signatureOf({ version, nonce, indexes }: Catalog): string {
+  return `${version}:${indexes.length}${nonce === undefined || indexes.length === 0 ? '' : `:${nonce}`}`;
 }
 
 export function findIndex({ indexes, aliases }: Catalog, name: string): IndexDefinition | undefined {

@@ -6,7 +6,7 @@ import { parseNumber } from '../arguments.js';
 import type { Field, IndexDefinition, TagField } from './definition.js';
 import { foldCase } from './tokenizer.js';
 
-/** Precedes the stem of a word that differs from its stem. */
+/** Precedes the terms that patterns must not match: a stem that differs from its word, and a character or bigram. */
 export const STEM_MARK = '+';
 /** Sorts after every character of a term. */
 export const AFTER_ALL = '\u0100';

@@ -25,6 +25,7 @@ const UNSPACED =
 const WIDE_PUNCTUATION =
   '\u2014-\u2026\u3000-\u3004\u3008-\u303f\u30fb\uff01-\uff0f\uff1a-\uff20\uff3b-\uff40\uff5b-\uff65';
 const HAS_UNSPACED = new RegExp(`[${UNSPACED}\u3000-\u303f\uff01-\uff65]`, 'u');
+const CHARACTER_OR_BIGRAM = new RegExp(`^[${UNSPACED}]{1,2}$`, 'u');
 /** An unbounded repetition would overflow V8's stack on a word of several megabytes. */
 const PIECE = new RegExp(
   `([${UNSPACED}])(?=([${UNSPACED}]?))|[^${UNSPACED}${WIDE_PUNCTUATION}]{1,4096}`,
@@ -104,6 +105,10 @@ export interface Piece {
 
 export function hasUnspacedText(word: string): boolean {
   return /[\xe3-\xf0]/.test(word) && HAS_UNSPACED.test(toUtf8(word));
+}
+
+export function isCharacterOrBigram(term: string): boolean {
+  return !isAscii(term) && CHARACTER_OR_BIGRAM.test(toUtf8(term));
 }
 
 /** Divides a word for which `hasUnspacedText` is true. */

@@ -1,4 +1,6 @@
 /** The binary formats of vectors, which are little-endian, and the exact distances between them. */
+
+import { squaredNorm } from '../vectors/centroids.js';
 import type { VectorField } from './definition.js';
 
 type ElementType = VectorField['elementType'];
@@ -80,7 +82,7 @@ export function distanceFrom(
   blob: string,
 ): (value: string) => number {
   const query = new Float64Array(decodeVectors(field.elementType, blob));
-  const queryNorm = Math.sqrt(query.reduce((sum, element) => sum + element * element, 0));
+  const queryNorm = Math.sqrt(squaredNorm(query));
   const type = storedType(field, keyType);
   return (value) => {
     const vectors = decodeVectors(type, value);

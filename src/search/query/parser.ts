@@ -191,7 +191,11 @@ class Parser {
     const node = this.term(pattern, fields);
     if (node === undefined || pattern.kind !== 'exact' || this.options.isVerbatim) return node;
     const synonyms = synonymsOf(this.index, pattern.text).flatMap(
-      (text) => this.sequence([{ kind: 'exact', text }], fields) ?? [],
+      (text) =>
+        this.sequence(
+          (text.includes(' ') ? splitWords(text) : [text]).map((word) => ({ kind: 'exact', text: word })),
+          fields,
+        ) ?? [],
     );
     return synonyms.length === 0 ? node : { kind: 'or', children: [node, ...synonyms] };
   }

@@ -6,7 +6,7 @@ import type { Pattern } from './syntax.js';
 /** As in Redis, a shorter prefix, suffix or infix matches nothing. */
 export const AFFIX_LENGTH_MIN = 2;
 /** Wildcard and fuzzy patterns take quadratic time, so they are not matched against longer text. */
-const COMPARED_LENGTH_MAX = 512;
+export const COMPARED_LENGTH_MAX = 512;
 
 export function canMatch({ kind, text }: Pattern): boolean {
   return text.length >= AFFIX_LENGTH_MIN || !['prefix', 'suffix', 'infix'].includes(kind);

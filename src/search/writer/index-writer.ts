@@ -8,8 +8,8 @@ import { LOOP_BUDGET_MS, pause, type Timer } from '../../runtime/env.js';
 import { Reservation } from '../../runtime/memory/account.js';
 import type { Position } from '../../slot/model/position.js';
 import { type IndexedState, type IndexHost, StateReplaced } from '../../slot/model/secondary-index.js';
+import type { ConcurrencyLimiter } from '../concurrency-limiter.js';
 import { coversKey, type IndexDefinition } from '../index/definition.js';
-import type { QueryLimiter } from '../query-limiter.js';
 import { Journal } from '../state/journal.js';
 import {
   type Manifest,
@@ -50,7 +50,7 @@ export interface SnapshotHolder {
 export interface WriterOwner {
   readonly host: IndexHost;
   readonly log: StepLog;
-  readonly commits: Pick<QueryLimiter, 'run'>;
+  readonly commits: Pick<ConcurrencyLimiter, 'run'>;
   collectGarbage(): void;
   onWriterFailed(writer: IndexWriter, error: unknown): void;
 }

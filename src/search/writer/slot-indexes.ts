@@ -3,8 +3,8 @@
 import { type Timer, yieldToEventLoop } from '../../runtime/env.js';
 import type { Position } from '../../slot/model/position.js';
 import type { DerivedIndex, IndexHost, PostingReader } from '../../slot/model/secondary-index.js';
+import { ConcurrencyLimiter } from '../concurrency-limiter.js';
 import type { IndexRecord } from '../index/catalog.js';
-import { QueryLimiter } from '../query-limiter.js';
 import { committedSegments, readIndexRecord, readManifest, storedRuns, straddles } from '../state/records.js';
 import { IndexWriter, type WriterOwner } from './index-writer.js';
 import { INDEX_SETTINGS } from './settings.js';
@@ -17,7 +17,7 @@ const REOPEN_DELAY_MS = 1000;
 
 export class SlotIndexes implements DerivedIndex, WriterOwner {
   readonly log: StepLog;
-  readonly commits: QueryLimiter;
+  readonly commits: ConcurrencyLimiter;
   private readonly writers = new Map<number, IndexWriter>();
   /** The indexes of feature level 7 whose rebuild has been proposed. */
   private readonly rebuilt = new Set<number>();
@@ -37,7 +37,7 @@ export class SlotIndexes implements DerivedIndex, WriterOwner {
 
   private constructor(readonly host: IndexHost) {
     this.log = new StepLog(host);
-    this.commits = new QueryLimiter(host.env, COMMITS_MAX);
+    this.commits = new ConcurrencyLimiter(host.env, COMMITS_MAX);
   }
 
   /** Opens a writer for each index, and closes those whose index was altered or dropped. */

@@ -1,18 +1,22 @@
 /** Inverts the TEXT fields of a batch of documents. They share their terms, because phrases and scores span fields. */
 
 import { invariant } from '../../util/assert.js';
-import { toUtf8 } from '../arguments.js';
 import type { TextField } from '../index/definition.js';
 import { STEM_MARK, TERM_BYTES_MAX, VALUE_GAP } from '../index/field-values.js';
 import { stemOf } from '../index/stemming.js';
-import { hasUnspacedText, type Piece, piecesOf, stopWordsOf, WordScanner } from '../index/tokenizer.js';
+import {
+  hasUnspacedText,
+  isStopWord,
+  type Piece,
+  piecesOf,
+  stopWordsOf,
+  WordScanner,
+} from '../index/tokenizer.js';
+import { COMPARED_LENGTH_MAX } from '../query/patterns.js';
 import { END } from '../storage/list-reader.js';
 import { type Content, hasField, overridesIn, valuesIn } from './content.js';
 import { type EntryWriter, IntList, Inverter } from './inverter.js';
 import type { WriteContext } from './settings.js';
-
-/** Fuzzy and wildcard patterns can match a Chinese or Japanese word only as a whole, so a short one is indexed that way too. */
-const WHOLE_WORD_BYTES_MAX = 48;
 
 /** Further occurrences of a word in one document are dropped, so that its entry fits into the log. */
 const POSITION_BYTES_MAX = 1024 * 1024;
@@ -86,8 +90,8 @@ export class TextBuilder implements EntryWriter {
       if (pieces !== undefined) {
         const piece = pieces.next().value;
         if (piece === undefined) pieces = undefined;
+        else if (piece.isUnspaced) this.addCharacter(piece);
         else this.addWord(piece.text, 0, piece.text.length);
-        if (piece?.bigram !== undefined) this.addOccurrence(inverter.termOf(piece.bigram), this.position);
       } else if (!scanner.advance()) {
         const text = texts.next().value;
         if (text === undefined) return false;
@@ -98,7 +102,8 @@ export class TextBuilder implements EntryWriter {
         const word = scanner.word();
         pieces = hasUnspacedText(word) ? piecesOf(word) : undefined;
         if (pieces === undefined) this.addWord(word, 0, word.length);
-        else if (word.length <= WHOLE_WORD_BYTES_MAX && toUtf8(word).length > 2)
+        // Fuzzy and wildcard patterns match a Chinese or Japanese word only as a whole.
+        else if (word.length <= COMPARED_LENGTH_MAX && !isStopWord(this.context.index, word))
           this.addOccurrence(inverter.termOf(word), this.position + 1);
       }
       return true;
@@ -150,6 +155,13 @@ export class TextBuilder implements EntryWriter {
       stems.items[term] = stem === word ? term : inverter.termOf(STEM_MARK + stem);
     }
     if (stems.items[term] !== term) this.addOccurrence(stems.items[term]!, this.position);
+  }
+
+  private addCharacter({ text, bigram }: Piece): void {
+    const { inverter } = this;
+    if (inverter.termOf(text) >= this.firstWord)
+      this.addOccurrence(inverter.termOf(STEM_MARK + text), ++this.position);
+    if (bigram !== undefined) this.addOccurrence(inverter.termOf(STEM_MARK + bigram), this.position);
   }
 
   private addOccurrence(term: number, position: number): void {

@@ -429,7 +429,7 @@ export class EntryExecution<R> {
         : this.stateMachine.applyInternal(txn, eviction ?? command);
     const expired = eviction?.keys.flatMap((key) => this.findExpired(key) ?? []) ?? [];
     this.publish(txn);
-    if (eviction) this.evictedKeys += txn.notices.length;
+    if (eviction && eviction.indexId === undefined) this.evictedKeys += txn.notices.length;
     for (const cached of expired) this.onKeyExpired(cached);
     this.resetProgress();
     return reply;

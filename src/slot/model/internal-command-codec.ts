@@ -102,6 +102,8 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
     case 'copyPages':
       return [encodeName('home'), ...command.keys];
     case 'evict':
+      if (command.indexId !== undefined)
+        return [encodeName('unindex'), latin1(String(command.indexId)), ...command.keys];
       return [encodeName('evict'), latin1(command.onlyVolatile ? '1' : '0'), ...command.keys];
     case 'search':
     case 'index':
@@ -191,6 +193,12 @@ const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new
     evict: (input): InternalCommand => ({
       kind: 'evict',
       onlyVolatile: input.number() === 1,
+      keys: input.remaining(),
+    }),
+    unindex: (input): InternalCommand => ({
+      kind: 'evict',
+      onlyVolatile: false,
+      indexId: input.number(),
       keys: input.remaining(),
     }),
     search: (input): InternalCommand => ({ kind: 'search', message: input.next() }),

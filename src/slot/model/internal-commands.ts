@@ -200,6 +200,8 @@ export interface EvictCommand {
   readonly keys: readonly Buffer[];
   /** Skips the keys that have no expiry, which a client may have removed since they were chosen. */
   readonly onlyVolatile: boolean;
+  /** Set if a client deletes the documents of this search index instead. Other keys are skipped. */
+  readonly indexId?: number;
 }
 
 /** Reads (`search`) or changes (`index`) the secondary indexes. `search/messages.ts` defines the message. */

@@ -182,6 +182,7 @@ export interface IndexHost extends PostingReader {
   readonly requestTimeoutMs: number;
   /** Names the slot in the list of jobs. */
   readonly subject: string;
+  readonly tableId: number;
   readonly keyCount: number;
   readonly isDiskLow: boolean;
   readonly positionOf: (name: string) => Position;

@@ -505,7 +505,7 @@ function ignoresLocks(body: RequestBody): boolean {
   return body.kind === 'step' && body.command.kind !== 'readKeys' && body.command.kind !== 'search';
 }
 
-function isSearch(body: RequestBody): boolean {
+export function isSearch(body: RequestBody): boolean {
   return body.kind === 'step' && body.command.kind === 'search';
 }
 

@@ -47,6 +47,10 @@ export class SlotIndexHost extends SlotPostingReader implements IndexHost {
     return `group ${this.slot.state.options.groupId}`;
   }
 
+  get tableId(): number {
+    return this.slot.descriptor.tableId;
+  }
+
   get keyCount(): number {
     return this.slot.state.keys;
   }

@@ -38,6 +38,7 @@ const POSTING_READER: RowReader<NamedRow<string | Buffer>, Posting> = {
 export interface IndexedSlot {
   readonly env: Env;
   readonly state: SlotState;
+  readonly descriptor: { readonly tableId: number };
   readonly loader: Loader;
   readonly isClosed: boolean;
   readonly shared: { readonly pool: SharedPool };

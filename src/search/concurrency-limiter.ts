@@ -11,7 +11,7 @@ import { TIMEOUT_MESSAGE } from './messages.js';
 const LIMIT_MIN = 2;
 const WAITING_MAX = 100_000;
 
-export class QueryLimiter {
+export class ConcurrencyLimiter {
   private readonly waiting = new Set<() => void>();
   private limit: number;
   private running = 0;

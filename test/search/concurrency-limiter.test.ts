@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { pause } from '../../src/runtime/env.js';
 import { OUT_OF_MEMORY_PREFIX } from '../../src/runtime/memory/account.js';
-import { QueryLimiter } from '../../src/search/query-limiter.js';
+import { ConcurrencyLimiter } from '../../src/search/concurrency-limiter.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 test('queries wait for their turn, and a lack of memory lowers the limit for a while', async () => {
   const clock = new VirtualClock();
   const { env } = clock.env(1);
-  const limiter = new QueryLimiter(env, 8);
+  const limiter = new ConcurrencyLimiter(env, 8);
   const runTwenty = async (error?: Error, waitMsMax?: number): Promise<{ peak: number; served: number }> => {
     let [running, peak] = [0, 0];
     const query = async (): Promise<void> => {
