@@ -78,8 +78,9 @@ export class SeparatedBatch {
       return isMarked(start)
         ? this.addToTree({ kind: 'put', key, value: escapeValue(valueAt(slab, at)) })
         : this.addInOrder(slab, at);
+    const isIndexBlock = this.layout.isIndexBlock?.(key) === true;
     // A value that fills a block shares it with no other, so that neither pays for reading or losing the other.
-    if (valueBytes >= blockBytes) this.closeBlock();
+    if (isIndexBlock || valueBytes >= blockBytes) this.closeBlock();
     this.pending.push({
       slab,
       at,
@@ -88,8 +89,7 @@ export class SeparatedBatch {
     });
     this.loggedRowCount++;
     this.blockValueBytes += valueBytes;
-    if (this.blockValueBytes >= blockBytes)
-      this.closeBlock(valueBytes >= blockBytes && this.layout.isIndexBlock?.(key));
+    if (isIndexBlock || this.blockValueBytes >= blockBytes) this.closeBlock(isIndexBlock);
   }
 
   /** Adds a row to the tree as it is. */

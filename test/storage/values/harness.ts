@@ -36,6 +36,9 @@ export const TEST_LAYOUT: RowLayout = {
   headBytes: () => HEAD_BYTES,
 };
 
+/** Every third key goes to the log's second head. */
+export const TWO_HEAD_LAYOUT: RowLayout = { ...TEST_LAYOUT, isIndexBlock: (key) => key.at(-1)! % 3 === 0 };
+
 /** Covers the keys from `keyOf`. */
 export const DATA_ROWS: EngineRange = { from: Buffer.from('key'), to: Buffer.from('kez') };
 

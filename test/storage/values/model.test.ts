@@ -18,6 +18,8 @@ import {
   reclaim,
   rowNumbers,
   STOP_MODES,
+  TEST_LAYOUT,
+  TWO_HEAD_LAYOUT,
   ValueLogDisk,
   withBatch,
 } from './harness.js';
@@ -53,13 +55,16 @@ class ModelRun {
   collectedBytes = 0;
 
   constructor(private readonly random: Random) {
-    this.disk = new ValueLogDisk({
-      valueBytesMin: pick(random, [1, 16, 40]),
-      blockBytes: pick(random, [1, 100, 1000]),
-      fileBytes: pick(random, [100, 600, 3000]),
-      sampleBytes: pick(random, [1, 150]),
-      stepBytes: pick(random, [16, 300, 5000]),
-    });
+    this.disk = new ValueLogDisk(
+      {
+        valueBytesMin: pick(random, [1, 16, 40]),
+        blockBytes: pick(random, [1, 100, 1000]),
+        fileBytes: pick(random, [100, 600, 3000]),
+        sampleBytes: pick(random, [1, 150]),
+        stepBytes: pick(random, [16, 300, 5000]),
+      },
+      pick(this.random, [TEST_LAYOUT, TWO_HEAD_LAYOUT]),
+    );
   }
 
   async run(): Promise<void> {

@@ -20,6 +20,7 @@ import {
   SYNCED,
   TEST_LAYOUT,
   TINY_SETTINGS,
+  TWO_HEAD_LAYOUT,
   ValueLogDisk,
   withBatch,
 } from './harness.js';
@@ -332,4 +333,19 @@ test('garbage is found even if it repeats at the distance of the samples', async
   await engine.write(deleteRows(rows.filter((n) => n % 2 === 0)), SYNCED);
   await reclaim(engine, 'all');
   assert.ok(disk.logBytes < 0.9 * logBytes);
+});
+
+test('collecting index blocks does not move the records that were written with them', async () => {
+  const disk = new ValueLogDisk(SETTINGS, TWO_HEAD_LAYOUT);
+  const engine = await disk.open();
+  for (let first = 0; first < ROWS; first += 50)
+    await engine.write(putRows(rowNumbers(50, first), seededRandom(first)), SYNCED);
+  await engine.write(
+    deleteRows(rowNumbers(ROWS).filter((row) => TWO_HEAD_LAYOUT.isIndexBlock!(keyOf(row)))),
+    SYNCED,
+  );
+  const [pointers, bytes] = [await readAllRows(disk.tree, DATA_ROWS), disk.logBytes];
+  await reclaim(engine, 'all');
+  assert.deepEqual(await readAllRows(disk.tree, DATA_ROWS), pointers);
+  assert.ok(disk.logBytes < 0.7 * bytes);
 });

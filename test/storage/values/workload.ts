@@ -15,6 +15,8 @@ import {
   reclaim,
   rowNumbers,
   SYNCED,
+  TINY_SETTINGS,
+  TWO_HEAD_LAYOUT,
   ValueLogDisk,
   withBatch,
 } from './harness.js';
@@ -22,7 +24,7 @@ import {
 const ROWS = 12;
 
 export class Workload {
-  readonly disk = new ValueLogDisk();
+  readonly disk = new ValueLogDisk(TINY_SETTINGS, TWO_HEAD_LAYOUT);
   readonly random: Random;
   engine!: Engine;
   private acknowledged: Model = new Map();
