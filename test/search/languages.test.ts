@@ -70,4 +70,8 @@ test('Chinese and Japanese words are found inside sentences', () =>
       const [[total, ...keys]] = (await send(workload, `FT.SEARCH i '${query}' NOCONTENT`)) as [unknown[]];
       assert.deepEqual([query, total, keys.sort()], [query, expected.length, [...expected]]);
     }
+    assert.deepEqual(
+      await send(workload, 'FT.SEARCH i %東京でコーヒーを飲みまし% HIGHLIGHT', 'FT.SPELLCHECK i 大阪'),
+      [[1, 'c', ['t', fromUtf8('<b>東京でコーヒーを飲みます</b>')]], []],
+    );
   }));

@@ -3,8 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8 } from '../../src/search/arguments.js';
+import { Coordinator } from '../../src/search/coordinator.js';
 import { piecesOf } from '../../src/search/index/tokenizer.js';
 import { storedRuns } from '../../src/search/state/records.js';
+import { toArgs } from '../../src/util/bytes.js';
 import { sumOf } from '../../src/util/lists.js';
 import { withPipeline, words } from './client.js';
 import { range } from './model.js';
@@ -41,3 +43,29 @@ for (const by of [undefined, 'range'] as const)
       );
       assert.deepEqual(await workload.run(words('FT.SEARCH i @t:{x} NOCONTENT')), [[keys.length, ...keys]]);
     }));
+
+test('DD deletes all earlier documents while clients add new ones', (context) =>
+  withPipeline(1, async (send) => {
+    await send('FT.CREATE i SCHEMA t TAG', ...range(500).map((at) => `HSET old${at} t x`));
+    const { query } = Coordinator.prototype;
+    let added = 0;
+    context.mock.method(
+      Coordinator.prototype,
+      'query',
+      async function (this: Coordinator, ...args: Parameters<typeof query>) {
+        await Promise.all(range(50).map(() => this.table.execute(toArgs('hset', `new${added++}`, 't', 'x'))));
+        return query.apply(this, args);
+      },
+    );
+    assert.deepEqual(await send('FT.DROPINDEX i DD', 'KEYS old*'), ['OK', []]);
+  }));
+
+test('SUMMARIZE holds the words of one document at a time', () =>
+  withPipeline(1, async (send, sim) => {
+    await send(
+      'FT.CREATE i SCHEMA t TEXT',
+      ...range(10).map((at) => `HSET d${at} t '${'x '.repeat(2000)}needle'`),
+    );
+    sim.machines[0]!.proc!.memory.queries.limitBytes = 600_000;
+    assert.equal(String(await send('FT.SEARCH i needle SUMMARIZE')).match(/needle/g)?.length, 10);
+  }));

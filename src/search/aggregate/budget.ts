@@ -56,6 +56,10 @@ export class Budget {
     this.work(bytes);
   }
 
+  free(bytes: number): void {
+    this.memory.resize(this.memory.bytes - bytes);
+  }
+
   /** Accounts for a value that stays in memory, and returns it. */
   keep<Kept extends Value>(value: Kept): Kept {
     this.allocate(sizeOf(value));

@@ -9,12 +9,14 @@ import { type Catalog, findIndex } from '../index/catalog.js';
 import type { IndexDefinition } from '../index/definition.js';
 import { DEFAULT_TIMEOUT_MS } from '../messages.js';
 import { waitForBackfill } from './backfill-wait.js';
-import { DELETION_ATTEMPTS_MAX, unlinkDocument } from './documents.js';
+import { unlinkDocument } from './documents.js';
 import { type NewIndex, parseCreate, parseFields } from './schema.js';
 
 /** Every slot keeps the catalog in memory, and rewrites it with each step of a backfill. */
 const CATALOG_BYTES_MAX = 512 * 1024;
 const DELETIONS_PER_BATCH = 128;
+/** Clients may keep adding documents, so DD gives up after this many batches, for each that it first found. */
+const DELETION_ROUNDS = { min: 100, perBatch: 10 };
 
 export async function create(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
   const index = parseCreate(input);
@@ -103,7 +105,7 @@ function requireDroppedIndex(coordinator: Coordinator, catalog: Catalog, name: s
 
 /** The documents are deleted first, so that an interrupted command can be repeated. */
 async function deleteDocuments(coordinator: Coordinator, name: string): Promise<void> {
-  for (let idleRounds = 0, remaining: number | undefined; remaining === undefined || remaining > 0; ) {
+  for (let round = 0, roundsMax = 1; round < roundsMax; round++) {
     const { index, hits, total } = await coordinator.query(name, (definition) => {
       coordinator.checkAccess(definition, 'write');
       const text = { text: '*', filters: [], params: [], dialect: 2 };
@@ -116,17 +118,15 @@ async function deleteDocuments(coordinator: Coordinator, name: string): Promise<
         timeoutMs: DEFAULT_TIMEOUT_MS,
       };
     });
-    // Clients may keep adding documents, so the first count limits the loop.
-    remaining ??= total;
+    if (round === 0)
+      roundsMax = DELETION_ROUNDS.min + (DELETION_ROUNDS.perBatch * total) / DELETIONS_PER_BATCH;
     coordinator.memory.release();
-    if (hits.length === 0) return;
     const areDeleted = await Promise.all(hits.map(({ key }) => unlinkDocument(coordinator, index, key)));
-    const count = areDeleted.filter(Boolean).length;
-    idleRounds = count === 0 ? idleRounds + 1 : 0;
-    if (idleRounds === DELETION_ATTEMPTS_MAX)
-      throw new CommandError('TRYAGAIN the documents are being changed');
-    remaining -= count;
+    if (hits.length < DELETIONS_PER_BATCH && !areDeleted.includes(false)) return;
   }
+  throw new CommandError(
+    'TRYAGAIN clients add documents as fast as they are deleted; the index was not dropped',
+  );
 }
 
 export async function list(coordinator: Coordinator): Promise<Reply> {

@@ -9,7 +9,7 @@ import { type IndexDefinition, inSchemaOrder } from '../index/definition.js';
 import { loadedBytes } from '../query/loading.js';
 import { defaultQueryOptions } from './query-options.js';
 
-export const DELETION_ATTEMPTS_MAX = 20;
+const DELETION_ATTEMPTS_MAX = 20;
 
 function find(
   coordinator: Coordinator,

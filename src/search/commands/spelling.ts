@@ -7,7 +7,7 @@ import { Budget } from '../aggregate/budget.js';
 import { type ArgumentReader, quote } from '../arguments.js';
 import type { Coordinator } from '../coordinator.js';
 import type { Catalog } from '../index/catalog.js';
-import { foldCase } from '../index/tokenizer.js';
+import { foldCase, isCharacterOrBigram } from '../index/tokenizer.js';
 import type { TermCount } from '../messages.js';
 import { parseQuery } from '../query/parser.js';
 import { TermMatcher } from '../query/patterns.js';
@@ -76,7 +76,7 @@ function parseRequest({ settings }: Coordinator, input: ArgumentReader, catalog:
 
 function plainWords(node: QueryNode): readonly string[] {
   if (node.kind !== 'word') return childrenOf(node).flatMap(plainWords);
-  return node.pattern.kind === 'exact' ? [node.pattern.text] : [];
+  return node.pattern.kind === 'exact' && !isCharacterOrBigram(node.pattern.text) ? [node.pattern.text] : [];
 }
 
 /** Returns undefined if the word is spelled correctly. */

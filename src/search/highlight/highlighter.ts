@@ -5,8 +5,8 @@ import type { Field, IndexDefinition } from '../index/definition.js';
 import type { Hit } from '../messages.js';
 import type { QueryNode } from '../query/syntax.js';
 import { type Fragment, selectFragments } from './fragments.js';
-import type { Highlight, Markup } from './options.js';
-import { WordFinder } from './word-finder.js';
+import type { Highlight, Markup, Summary } from './options.js';
+import { WORD_BYTES, type Word, WordFinder } from './word-finder.js';
 
 export class Highlighter {
   /** The TEXT fields to which an option applies, by identifier. */
@@ -48,8 +48,20 @@ export class Highlighter {
     const [highlight, summary] = [optionFor(field, markup.highlight), optionFor(field, markup.summary)];
 
     const words = await this.finderOf(field).find(text, summary !== undefined);
-    if (summary === undefined) return this.mark(text, { start: 0, end: text.length, words }, highlight);
-    const fragments = await selectFragments(text, words, summary, budget);
+    const result = await (summary === undefined
+      ? this.mark(text, { start: 0, end: text.length, words }, highlight)
+      : this.summarize(text, words, summary, highlight));
+    budget.free(words.length * WORD_BYTES);
+    return result;
+  }
+
+  private async summarize(
+    text: string,
+    words: readonly Word[],
+    summary: Summary,
+    highlight: Highlight | undefined,
+  ): Promise<string> {
+    const fragments = await selectFragments(text, words, summary, this.budget);
     if (fragments.length === 0)
       return text.slice(0, words[summary.fragments * summary.wordsPerFragment - 1]?.end);
     let result = '';

@@ -4,11 +4,18 @@ import type { Budget } from '../aggregate/budget.js';
 import type { IndexDefinition } from '../index/definition.js';
 import { truncateTerm } from '../index/field-values.js';
 import { stemOf } from '../index/stemming.js';
-import { foldCase, hasUnspacedText, isStopWord, piecesOf, WordScanner } from '../index/tokenizer.js';
+import {
+  foldCase,
+  hasUnspacedText,
+  isCharacterOrBigram,
+  isStopWord,
+  piecesOf,
+  WordScanner,
+} from '../index/tokenizer.js';
 import { canMatch, matchesPattern } from '../query/patterns.js';
 import { childrenOf, type Pattern, type QueryNode, type WordNode } from '../query/syntax.js';
 
-const WORD_BYTES = 80;
+export const WORD_BYTES = 80;
 
 export interface Word {
   readonly start: number;
@@ -17,7 +24,7 @@ export interface Word {
   readonly match: string | undefined;
 }
 
-type Token = readonly [start: number, end: number, term: string, bigram?: string | undefined];
+type Token = readonly [start: number, end: number, term: string, bigram?: string | undefined, whole?: string];
 
 export class WordFinder {
   private readonly exact = new Set<string>();
@@ -45,15 +52,21 @@ export class WordFinder {
     const { budget } = this;
     const words: Word[] = [];
     let previousBigram: string | undefined;
-    for (const [start, end, term, bigram] of tokensOf(text)) {
+    for (const [start, end, term, bigram, whole] of tokensOf(text)) {
       const matchedBigram = bigram !== undefined && this.exact.has(bigram) ? bigram : undefined;
       const isSearchable = !isStopWord(this.index, term);
       let match = matchedBigram ?? previousBigram ?? (isSearchable ? this.lookUp(term) : undefined);
       previousBigram = matchedBigram;
       for (const pattern of this.patterns) {
         if (match !== undefined || !isSearchable) break;
-        if (matchesPattern(pattern, term)) match = pattern.text;
-        budget.work(term.length * pattern.text.length);
+        // As in the index, a Chinese or Japanese character matches a pattern only as part of its whole word.
+        if (
+          whole === undefined || !isCharacterOrBigram(term)
+            ? matchesPattern(pattern, term)
+            : matchesWhole(pattern, whole)
+        )
+          match = pattern.text;
+        budget.work((whole ?? term).length * pattern.text.length);
         if (budget.shouldPause) await budget.pause();
       }
       if (match !== undefined || includesOthers) {
@@ -73,6 +86,10 @@ export class WordFinder {
   }
 }
 
+function matchesWhole(pattern: Pattern, word: string): boolean {
+  return (pattern.kind === 'fuzzy' || pattern.kind === 'wildcard') && matchesPattern(pattern, word);
+}
+
 function wantedWords(node: QueryNode): readonly WordNode[] {
   if (node.kind === 'word') return [node];
   if (node.kind === 'not') return [];
@@ -89,16 +106,16 @@ function* tokensOf(text: string): Generator<Token> {
   for (let word = scanner.next(); word !== undefined; word = scanner.next()) {
     const { start, end } = scanner;
     if (scanner.isAscii || !hasUnspacedText(word)) yield [start, end, truncateTerm(word)];
-    else yield* unspacedTokensOf(text.slice(start, end), start);
+    else yield* unspacedTokensOf(text.slice(start, end), start, truncateTerm(word));
   }
 }
 
-function* unspacedTokensOf(word: string, offset: number): Generator<Token> {
+function* unspacedTokensOf(word: string, offset: number, whole: string): Generator<Token> {
   let end = 0;
   for (const { text, bigram } of piecesOf(word)) {
     // Decoding has replaced invalid UTF-8, so the piece is not in the word.
     if (text.includes('\xef\xbf\xbd')) continue;
     end = word.indexOf(text, end) + text.length;
-    yield [offset + end - text.length, offset + end, truncateTerm(foldCase(text)), bigram];
+    yield [offset + end - text.length, offset + end, truncateTerm(foldCase(text)), bigram, whole];
   }
 }

@@ -18,8 +18,11 @@ import { type Content, hasField, overridesIn, valuesIn } from './content.js';
 import { type EntryWriter, IntList, Inverter } from './inverter.js';
 import type { WriteContext } from './settings.js';
 
-/** Further occurrences of a word in one document are dropped, so that its entry fits into the log. */
+/** Beyond this, a word's entry keeps only its first occurrence in each field, so that it fits into the log. */
 const POSITION_BYTES_MAX = 1024 * 1024;
+
+/** Inverting a text takes about ten times its size, so the rest of a field is not indexed. */
+const FIELD_BYTES_MAX = 8 * 1024 * 1024;
 
 const UNKNOWN = -1;
 
@@ -122,12 +125,16 @@ export class TextBuilder implements EntryWriter {
         const values = hasField(content, field) ? valuesIn(index, content, field) : [];
         this.owner = (document << this.fieldBits) | field;
         this.isStemmed = !flags.includes('NOSTEM');
-        for (let at = 0; at < values.length; at++) {
+        for (
+          let at = 0, room = FIELD_BYTES_MAX;
+          at < values.length && room > 0;
+          room -= values[at++]!.length
+        ) {
           if (at > 0) this.position += VALUE_GAP;
           const start = this.position;
           if (values[at] === '' && flags.includes('INDEXEMPTY'))
             this.addOccurrence(this.inverter.termOf(''), start);
-          yield values[at]!;
+          yield values[at]!.slice(0, room);
           this.lengths[document]! += this.position - start;
           this.weightedLengths[document]! += (this.position - start) * weight;
         }
@@ -178,7 +185,8 @@ export class TextBuilder implements EntryWriter {
     for (; at < to && pairs[at]! >>> fieldBits === document; at += 2) {
       const field = pairs[at]! & ((1 << fieldBits) - 1);
       frequency += this.weights[field]!;
-      if (out.scratch.length < POSITION_BYTES_MAX) out.scratch.varint32(field).varint32(pairs[at + 1]!);
+      if (out.scratch.length < POSITION_BYTES_MAX || pairs[at] !== pairs[at - 2])
+        out.scratch.varint32(field).varint32(pairs[at + 1]!);
     }
     if (frequency > frequencies[document]!) frequencies[document] = frequency;
     out.addScratch(this.docs[document]!);
