@@ -87,10 +87,13 @@ export async function runSearch(args: readonly string[]): Promise<Verdict> {
     await TalusServer.startSingle({ poolBytes }),
   ];
   try {
+    // The speed of a machine drifts, so SQLite loads the documents both before and after Talus.
+    const earlier = new Sqlite(poolBytes);
+    const earlierMs = await earlier.load(documents).finally(() => removeDirectory(earlier.directory));
     const loads = [
       await load(small, documents.slice(0, count / 10)),
       await load(large, documents),
-      await sqlite.load(documents),
+      (earlierMs + (await sqlite.load(documents))) / 2,
     ] as const;
     for (const event of events) for (const server of [small, large]) await server[event]();
     const addRow = startTable(report, {

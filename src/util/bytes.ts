@@ -35,6 +35,10 @@ export function u32(value: number): Buffer {
   return out;
 }
 
+export function varint32Bytes(value: number): number {
+  return Math.ceil((32 - Math.clz32(value | 1)) / 7);
+}
+
 /** Writes an unsigned 32-bit integer as a varint, which must fit. Returns the offset after it. */
 export function writeVarint32(value: number, out: Uint8Array, start: number): number {
   let at = start;
@@ -139,7 +143,7 @@ export class ByteWriter {
 
   /** Writes the length as a varint, followed by the bytes. */
   bytes(value: Uint8Array): this {
-    this.reserve(Math.ceil((32 - Math.clz32(value.length | 1)) / 7) + value.length);
+    this.reserve(varint32Bytes(value.length) + value.length);
     const start = writeVarint32(value.length, this.buffer, this.used);
     this.buffer.set(value, start);
     this.used = start + value.length;

@@ -5,7 +5,7 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import type { Env, Timer } from '../env.js';
 
-const GROWTH_PERCENT = { fullPool: 20, sparePool: 60 };
+const GROWTH_PERCENT = { fullPool: 20, sparePool: 60, indexing: 150 };
 const CHECK_MS = 1000;
 
 export function heapGrowthPercent(allocatedBytes: number, poolBytes: number): number {
@@ -19,10 +19,11 @@ export function adjustHeapGrowth(env: Pick<Env, 'after' | 'memory'>): Timer {
     const { pool, root, searchBuffer, searchMerges } = env.memory;
     // Indexing promotes far more garbage than other writes do, and may use memory that no account needs.
     const isIndexing = searchBuffer.usedBytes + searchMerges.usedBytes > 0;
-    const wanted = heapGrowthPercent(
-      used_heap_size + external_memory,
-      isIndexing ? root.limitBytes : pool.limitBytes,
-    );
+    const allocatedBytes = used_heap_size + external_memory;
+    const wanted =
+      isIndexing && allocatedBytes < root.limitBytes / 8
+        ? GROWTH_PERCENT.indexing
+        : heapGrowthPercent(allocatedBytes, isIndexing ? root.limitBytes : pool.limitBytes);
     if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`);
     percent = wanted;
     timer = env.after(CHECK_MS, check);

@@ -7,7 +7,7 @@
  */
 
 import { INDEX_RECORD, type IndexRecords } from '../../slot/model/secondary-index.js';
-import { ByteReader, ByteWriter, copyIfSmallSlice } from '../../util/bytes.js';
+import { ByteReader, copyIfSmallSlice, varint32Bytes, writeVarint32 } from '../../util/bytes.js';
 import { cachedNames } from './records.js';
 
 const HEADER_BYTES = 6;
@@ -39,9 +39,14 @@ export class Journal {
       records.putInternal(tailName + startOf(tail), copyIfSmallSlice(tail));
       tail = headerAt(endOf(tail));
     }
-    tail = new ByteWriter(tail.length + key.length + 16).raw(tail).varint(fieldCount).latin1(key).finish();
-    records.putInternal(tailName, tail);
-    return endOf(tail);
+    const longer = Buffer.allocUnsafe(
+      tail.length + varint32Bytes(fieldCount) + varint32Bytes(key.length) + key.length,
+    );
+    longer.set(tail);
+    const keyAt = writeVarint32(key.length, longer, writeVarint32(fieldCount, longer, tail.length));
+    for (let at = 0; at < key.length; at++) longer[keyAt + at] = key.charCodeAt(at);
+    records.putInternal(tailName, longer);
+    return endOf(longer);
   }
 
   /** Returns the keys from a position on, each with the number of fields at its latest write. */

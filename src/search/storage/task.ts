@@ -79,6 +79,14 @@ export class Task {
     }
   }
 
+  /**
+   * Counts one unit of work, and returns false if the step should return. A hot loop belongs in a method that calls this, because
+   * V8 discards the optimized code of a closure in each full garbage collection.
+   */
+  mayContinue(): boolean {
+    return --this.credit > 0 && this.recentCount <= RECENT_BLOCKS;
+  }
+
   /** Runs a single step. */
   async attempt<Result>(step: () => Result): Promise<Result> {
     let result!: Result;

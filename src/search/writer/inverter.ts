@@ -8,12 +8,10 @@ import { SpareMemory } from '../../util/spare-memory.js';
 import type { SectionName } from '../storage/run.js';
 import type { Task } from '../storage/task.js';
 import type { WriteContext } from './settings.js';
+import { TermSorter } from './term-sorter.js';
 
 const FNV_PRIME = 0x01000193;
 const OCCURRENCES_PER_STEP = 4096;
-const INSERTION_SORT_MAX = 16;
-/** One bucket for each byte, after one for the terms that have ended. */
-const BUCKETS = 257;
 
 /** V8 counts new typed arrays toward its next full collection, so the large ones are reused. */
 const spare = new SpareMemory(40 * 1024 * 1024);
@@ -48,6 +46,15 @@ export class IntList {
 export interface EntryWriter {
   /** Writes one list entry for the first of a term's remaining owners and positions, and returns where the next one starts. */
   writeEntry(pairs: Int32Array, from: number, to: number): number;
+}
+
+interface WriteCursor {
+  readonly terms: Int32Array;
+  readonly pairs: Int32Array;
+  readonly ends: Int32Array;
+  /** The positions in `terms` and in `pairs`. */
+  rank: number;
+  at: number;
 }
 
 export class Inverter {
@@ -109,21 +116,30 @@ export class Inverter {
     occurrences.push(position);
   }
 
-  async write({ task, out }: WriteContext, section: SectionName, entries: EntryWriter): Promise<void> {
+  async write(context: WriteContext, section: SectionName, entries: EntryWriter): Promise<void> {
     if (this.occurrences.length === 0) return;
-    const [terms, starts] = [await this.sort(task), this.starts.items];
+    const { task, out } = context;
+    const terms = await new TermSorter(task, this.bytes, this.starts.items, this.termCount).sort();
     const [pairs, ends] = await this.group(task, terms);
-    let [rank, at] = [0, 0];
-    await task.repeat(() => {
-      const term = terms[rank]!;
-      if (at < ends[term]!) at = entries.writeEntry(pairs, at, ends[term]!);
-      if (at < ends[term]!) return true;
-      out.endTerm(this.bytes, starts[term]!, starts[term + 1]!);
-      return ++rank < terms.length;
-    });
+    const cursor = { terms, pairs, ends, rank: 0, at: 0 };
+    await task.repeat(() => this.writeLists(context, entries, cursor));
     out.endSection(section);
     for (const integers of [this.table, pairs, ends]) releaseIntegers(integers);
     for (const { items } of this.lists) releaseIntegers(items);
+  }
+
+  private writeLists({ task, out }: WriteContext, entries: EntryWriter, cursor: WriteCursor): boolean {
+    const { terms, pairs, ends } = cursor;
+    const starts = this.starts.items;
+    do {
+      const term = terms[cursor.rank]!;
+      if (cursor.at < ends[term]!) cursor.at = entries.writeEntry(pairs, cursor.at, ends[term]!);
+      else {
+        out.endTerm(this.bytes, starts[term]!, starts[term + 1]!);
+        cursor.rank++;
+      }
+    } while (cursor.rank < terms.length && task.mayContinue());
+    return cursor.rank < terms.length;
   }
 
   /** A counting sort of the occurrences. Returns their owners and positions, and where those of each term end. */
@@ -140,64 +156,6 @@ export class Inverter {
     toOffsets(terms, places);
     await inSteps((part) => placeOccurrences(part, places, pairs));
     return [pairs, places];
-  }
-
-  /** A radix sort from the first byte on. Each step orders a range of terms that agree in `depth` bytes. */
-  private async sort(task: Task): Promise<Int32Array> {
-    const [{ bytes }, starts] = [this, this.starts.items];
-    const terms = new Int32Array(this.termCount).map((_, term) => term);
-    if (terms.length <= INSERTION_SORT_MAX) return this.insertionSort(terms, 0, terms.length, 0);
-    const [copy, places] = [terms.slice(), new Int32Array(BUCKETS)];
-    const bucketOf = (term: number, depth: number): number =>
-      starts[term]! + depth < starts[term + 1]! ? bytes[starts[term]! + depth]! + 1 : 0;
-    const ranges = [{ from: 0, to: terms.length, depth: 0 }];
-    await task.repeat(() => {
-      const { from, to, depth } = ranges.pop()!;
-      task.spend(to - from);
-      if (to - from <= INSERTION_SORT_MAX) this.insertionSort(terms, from, to, depth);
-      else {
-        places.fill(0);
-        for (let at = from; at < to; at++) {
-          copy[at] = terms[at]!;
-          places[bucketOf(terms[at]!, depth)]!++;
-        }
-        for (let bucket = 0, place = from; bucket < BUCKETS; bucket++) {
-          const size = places[bucket]!;
-          if (size > 1) ranges.push({ from: place, to: place + size, depth: depth + 1 });
-          places[bucket] = place;
-          place += size;
-        }
-        for (let at = from; at < to; at++) terms[places[bucketOf(copy[at]!, depth)]!++] = copy[at]!;
-      }
-      return ranges.length > 0;
-    });
-    return terms;
-  }
-
-  private insertionSort(terms: Int32Array, from: number, to: number, depth: number): Int32Array {
-    const { bytes } = this;
-    const starts = this.starts.items;
-    for (let next = from + 1; next < to; next++) {
-      const term = terms[next]!;
-      let at = next;
-      for (; at > from; at--) {
-        const other = terms[at - 1]!;
-        if (
-          compareRanges(
-            bytes,
-            starts[other]! + depth,
-            starts[other + 1]!,
-            bytes,
-            starts[term]! + depth,
-            starts[term + 1]!,
-          ) < 0
-        )
-          break;
-        terms[at] = other;
-      }
-      terms[at] = term;
-    }
-    return terms;
   }
 
   private growBytes(length: number): Buffer {

@@ -31,7 +31,7 @@ export class PendingChanges {
     const earlier = this.changes.get(key);
     this.changes.set(key, earlier === undefined ? change : combineChanges(earlier, change));
     this.totalBytes += bytesOfChange(key, change) - (earlier === undefined ? 0 : bytesOfChange(key, earlier));
-    this.unread.delete(key);
+    if (this.unread.size > 0) this.unread.delete(key);
   }
 
   get unreadKeys(): readonly string[] {

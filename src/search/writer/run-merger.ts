@@ -138,8 +138,12 @@ function compareTerms(a: TermCursor, b: TermCursor): number {
   return compareRanges(a.dictionary.bytes, a.termFrom, a.termTo, b.dictionary.bytes, b.termFrom, b.termTo);
 }
 
+function hasEarlierTerm(a: TermCursor, b: TermCursor): boolean {
+  return compareTerms(a, b) < 0;
+}
+
 class SectionMerger {
-  private readonly terms = new Heap<TermCursor>((a, b) => compareTerms(a, b) < 0);
+  private readonly terms = new Heap(hasEarlierTerm);
   /** The cursors that have entries of the current term, with the lowest document last. They are too few for a heap to pay off. */
   private readonly lists: TermCursor[] = [];
   /** The cursors that have yet to move to their next term. */
@@ -170,12 +174,20 @@ class SectionMerger {
 
   /** Returns the number of entries written. */
   async run(): Promise<number> {
-    await this.context.task.repeat(() => (this.lists.length > 0 ? this.copyEntry() : this.startTerm()));
+    await this.context.task.repeat(() => this.step());
     this.context.out.endSection(this.section);
     return this.entries;
   }
 
-  private copyEntry(): true {
+  private step(): boolean {
+    do {
+      if (this.lists.length > 0) this.copyEntry();
+      else if (!this.startTerm()) return false;
+    } while (this.context.task.mayContinue());
+    return true;
+  }
+
+  private copyEntry(): void {
     const {
       lists,
       context: { out },
@@ -198,7 +210,6 @@ class SectionMerger {
       lists[at] = cursor;
     }
     if (lists.length === 0) out.endTerm(cursor.dictionary.bytes, cursor.termFrom, cursor.termTo);
-    return true;
   }
 
   private startTerm(): boolean {

@@ -66,17 +66,17 @@ export class SegmentSet {
   async refresh(changes: ReadonlyMap<string, Change>, isCommitting = false): Promise<void> {
     if (changes.size === 0 && !isCommitting) return;
     const keys = await sortInSteps([...changes.keys()], this.task.pause);
-    const sought = new Set(keys.filter((key) => changes.get(key)!.fields !== 'new'));
+    const sorted = keys.map((key) => ({ key, change: changes.get(key)! }));
+    const sought = new Set(keys.filter((_, at) => sorted[at]!.change.fields !== 'new'));
     const bySize = this.segments.toSorted((a, b) => b.size - a.size);
     const segments: Segment[] = [];
     for (const segment of bySize)
       segments.push(sought.size === 0 ? segment : await this.patch(segment, changes, sought));
-    const added = keys.filter((key) => {
-      const { content, fields } = changes.get(key)!;
-      return content !== undefined && (typeof fields === 'string' || sought.has(key));
-    });
-    for (const place of this.placers())
-      pushAll(segments, await this.build(added, changes, place, bySize[0]?.base));
+    const added = sorted.filter(
+      ({ key, change: { content, fields } }) =>
+        content !== undefined && (typeof fields === 'string' || sought.has(key)),
+    );
+    for (const place of this.placers()) pushAll(segments, await this.build(added, place, bySize[0]?.base));
     this.segments = segments;
     for (;;) {
       const plan = planInMemory(this.segments, this.boundary, isCommitting);
@@ -155,18 +155,17 @@ export class SegmentSet {
   }
 
   private build(
-    keys: readonly string[],
-    changes: ReadonlyMap<string, Change>,
+    added: readonly { readonly key: string; readonly change: Change }[],
     place: Placer,
     largest: Run | undefined,
   ): Promise<readonly Segment[]> {
     return this.inMemory(async (context) => {
       const writer = new KeyWriter(context.out);
       const entries: RunEntry[] = [];
-      await this.task.forEach(keys, (key) => {
+      await this.task.forEach(added, ({ key, change }) => {
         const position = place(key);
         if (position !== undefined)
-          entries.push({ doc: writer.add(key, position), content: changes.get(key)!.content, fields: 'new' });
+          entries.push({ doc: writer.add(key, position), content: change.content, fields: 'new' });
       });
       context.out.endSection('document/keys');
       return writer.extent === undefined

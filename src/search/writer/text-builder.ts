@@ -43,6 +43,8 @@ export class TextBuilder implements EntryWriter {
   /** The owner of an occurrence is its document's position in the batch, followed by this many bits for the field. */
   private readonly fieldBits: number;
   private owner = 0;
+  private scanner = new WordScanner('');
+  private pieces: Iterator<Piece, undefined> | undefined;
   private position = 0;
   private isStemmed = false;
 
@@ -69,7 +71,8 @@ export class TextBuilder implements EntryWriter {
 
     for (const word of stopWordsOf(index))
       this.firstWord = Math.max(this.firstWord, this.inverter.termOf(word) + 1);
-    await this.invert();
+    const texts = this.texts();
+    await task.repeat(() => this.invert(texts));
     await this.inverter.write(this.context, 'text/terms', this);
     await task.forEach(this.documents, ({ doc }, at) => {
       const length = this.lengths[at]!;
@@ -83,34 +86,31 @@ export class TextBuilder implements EntryWriter {
     out.endSection('text/lengths');
   }
 
-  /** Each word is a step, because a single value can be very long. */
-  private async invert(): Promise<void> {
-    const { inverter } = this;
-    const texts = this.texts();
-    let scanner = new WordScanner('');
-    let pieces: Iterator<Piece, undefined> | undefined;
-    await this.context.task.repeat(() => {
+  /** It can stop after any word, because a single value can be very long. Returns false at the end. */
+  private invert(texts: Iterator<string, undefined>): boolean {
+    do {
+      const { scanner, pieces } = this;
       if (pieces !== undefined) {
         const piece = pieces.next().value;
-        if (piece === undefined) pieces = undefined;
+        if (piece === undefined) this.pieces = undefined;
         else if (piece.isUnspaced) this.addCharacter(piece);
         else this.addWord(piece.text, 0, piece.text.length);
       } else if (!scanner.advance()) {
         const text = texts.next().value;
         if (text === undefined) return false;
-        scanner = new WordScanner(text);
+        this.scanner = new WordScanner(text);
       } else if (scanner.isAscii && !scanner.hasEscapes)
         this.addWord(scanner.text, scanner.start, scanner.end);
       else {
         const word = scanner.word();
-        pieces = hasUnspacedText(word) ? piecesOf(word) : undefined;
-        if (pieces === undefined) this.addWord(word, 0, word.length);
+        this.pieces = hasUnspacedText(word) ? piecesOf(word) : undefined;
+        if (this.pieces === undefined) this.addWord(word, 0, word.length);
         // Fuzzy and wildcard patterns match a Chinese or Japanese word only as a whole.
         else if (word.length <= COMPARED_LENGTH_MAX && !isStopWord(this.context.index, word))
-          this.addOccurrence(inverter.termOf(word), this.position + 1);
+          this.addOccurrence(this.inverter.termOf(word), this.position + 1);
       }
-      return true;
-    });
+    } while (this.context.task.mayContinue());
+    return true;
   }
 
   /** The caller adds the words of each text before it asks for the next. */
