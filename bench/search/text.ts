@@ -1,6 +1,7 @@
 /** `npm run bench -- search`: loading and querying real text, compared with SQLite, and a burst of queries. */
 
-import { setTimeout as sleep } from 'node:timers/promises';
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
 import { sumOf } from '../../src/util/lists.js';
 import { removeDirectory } from '../../testkit/directories.js';
 import { cpuMs } from '../../testkit/programs.js';
@@ -217,17 +218,17 @@ async function measureBurst(report: Report, server: TalusServer, cases: readonly
         for (const query of half) await client.query(...query);
       }),
     );
-  let [aloneMs, burstMs, longestMs] = [await inTurn(queries.slice(0, BURST / 2)), 0, 0];
+  let aloneMs = await inTurn(queries.slice(0, BURST / 2));
   const clients = await Promise.all(queries.map(() => RespClient.connect(server.address, REPLY_TIMEOUT_MS)));
-  await withClient(server, async (reader) => {
-    // A busy server accepts only one connection in each event loop iteration.
-    await Promise.all([reader, ...clients].map((client) => client.query('PING')));
-    const burst = elapsedMs(() =>
-      Promise.all(clients.map((client, at) => client.query(...queries[at]!).finally(() => client.close()))),
-    );
-    for (; burstMs === 0; burstMs = await Promise.race([burst, sleep(2, 0)]))
-      longestMs = Math.max(longestMs, await elapsedMs(() => reader.query('GET', 'other')));
-  });
+  // A busy server accepts only one connection in each event loop iteration.
+  await Promise.all(clients.map((client) => client.query('PING')));
+  const reader = new Worker(new URL('reader-thread.js', import.meta.url), { workerData: server.address });
+  await once(reader, 'message');
+  const burstMs = await elapsedMs(() =>
+    Promise.all(clients.map((client, at) => client.query(...queries[at]!).finally(() => client.close()))),
+  );
+  reader.postMessage('stop');
+  const [longestMs] = (await once(reader, 'message')) as [number];
   aloneMs += await inTurn(queries.slice(BURST / 2));
   report.ratioAtLeast(
     `throughput of ${BURST} queries at once, relative to one client`,

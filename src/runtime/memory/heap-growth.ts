@@ -16,14 +16,17 @@ export function adjustHeapGrowth(env: Pick<Env, 'after' | 'memory'>): Timer {
   let percent = GROWTH_PERCENT.fullPool;
   const check = (): void => {
     const { used_heap_size, external_memory } = getHeapStatistics();
-    const { pool, root, searchBuffer, searchMerges } = env.memory;
-    // Indexing promotes far more garbage than other writes do, and may use memory that no account needs.
+    const { pool, root, searchBuffer, searchMerges, queries } = env.memory;
+    // Indexing and queries promote far more garbage than other commands do, and may use memory that no account needs.
     const isIndexing = searchBuffer.usedBytes + searchMerges.usedBytes > 0;
     const allocatedBytes = used_heap_size + external_memory;
     const wanted =
       isIndexing && allocatedBytes < root.limitBytes / 8
         ? GROWTH_PERCENT.indexing
-        : heapGrowthPercent(allocatedBytes, isIndexing ? root.limitBytes : pool.limitBytes);
+        : heapGrowthPercent(
+            allocatedBytes,
+            isIndexing || queries.usedBytes > 0 ? root.limitBytes : pool.limitBytes,
+          );
     if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`);
     percent = wanted;
     timer = env.after(CHECK_MS, check);

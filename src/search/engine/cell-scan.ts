@@ -23,6 +23,8 @@ const PATIENCE = { unfiltered: 0.5, filtered: 3 };
 /** It reads at least this many eligible vectors for each result. */
 const SCANNED_PER_RESULT = 40;
 
+const REJECTED_MAX = 65_536;
+
 export interface Collector {
   readonly threshold: number;
   /** Returns true if the vector is probably among the results. */
@@ -44,6 +46,8 @@ export class CellScan implements EstimateSink {
   private readonly estimators: Estimator[] = [];
   private source!: Source;
   private hasResult = false;
+  /** The upper bounds of the nearest vectors that the filter has rejected. */
+  private rejected: number[] = [];
 
   constructor(
     private readonly snapshot: Snapshot,
@@ -76,7 +80,12 @@ export class CellScan implements EstimateSink {
     for (let limit = (effort * minimum) / passingShare; queue.first !== undefined; ) {
       const source = queue.first;
       const share = source.probes / source.cells;
-      if (share >= limit + headStart && this.collector.threshold < Number.POSITIVE_INFINITY) return;
+      if (share >= limit + headStart && this.collector.threshold < Number.POSITIVE_INFINITY) {
+        // The scan must be as thorough as an unfiltered one that also finds the rejected vectors which are nearer.
+        this.rejected = this.rejected.filter((bound) => bound < this.collector.threshold);
+        limit = Math.max(limit, effort * minimum * (1 + this.rejected.length / results));
+        if (share >= limit + headStart) return;
+      }
       if ((await this.scanNearestCell(source)) && source.cells > 1)
         limit = Math.max(limit, (share + 1 / clustered[0]!.cells) * (1 + patience));
       if (++source.probes === source.cells) queue.pop();
@@ -87,8 +96,10 @@ export class CellScan implements EstimateSink {
   add(doc: number, distance: number, error: number): void {
     const { segment, hidden, docs } = this.source;
     if (hidden?.has(doc)) return;
+    const isRejected = docs?.has(doc) === false;
+    if (isRejected && this.rejected.length < REJECTED_MAX) this.rejected.push(distance + error);
     // A near vector that the filter rejects also shows that the scan has not yet left the results' radius.
-    if (docs?.has(doc) === false || this.collector.add(segment, doc, distance, error)) this.hasResult = true;
+    if (isRejected || this.collector.add(segment, doc, distance, error)) this.hasResult = true;
     this.threshold = this.collector.threshold;
   }
 

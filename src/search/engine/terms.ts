@@ -11,6 +11,7 @@ import type { Segment } from '../storage/segment.js';
 import type { Snapshot } from './snapshot.js';
 
 const TERM_BYTES = 400;
+const TERM_WORK = 24;
 
 export interface FoundTerm {
   readonly term: string;
@@ -44,7 +45,7 @@ export async function forEachTerm(
       if (!term.startsWith(prefix)) return false;
       const verdict = skipsStems && term.startsWith(STEM_MARK) ? STEM_MARK : matcher.test(term);
       if (verdict === true) visit({ term, list: dictionary.list(), hidden });
-      task.spend(term.length);
+      task.spend(TERM_WORK + term.length);
       next = typeof verdict === 'string' ? verdict + AFTER_ALL : dictionary.number + 1;
       return pattern.kind !== 'exact';
     });

@@ -12,6 +12,7 @@ import { blockRow, type Run } from './run.js';
 /** The clock is read after this much work. One unit is about the cost of reading one list entry. */
 const WORK_PER_CHECK = 2048;
 const BLOCK_WORK = 512;
+const LONG_ITERATION_MS = 12;
 /** A task keeps this many of the blocks that it has loaded, whatever the cache does. */
 const RECENT_BLOCKS = 256;
 const READ_AHEAD_BLOCKS = 12;
@@ -24,14 +25,21 @@ export type Pause = () => Promise<void> | undefined;
 
 export type BlockSource = Pick<IndexHost, 'readNow' | 'read' | 'readAhead'>;
 
-/** Returns a `Pause` that yields when the event loop is busy, but only after the caller has had a slice of its own. */
-export function timeSlices(env: Env, sliceMs: number): Pause {
+/**
+ * Returns a `Pause` that yields when the event loop is busy, but only after the caller has had a slice of its own. It passes up
+ * as many as `skipsMax` turns in iterations that are already long, as during a garbage collection.
+ */
+export function timeSlices(env: Env, sliceMs: number, skipsMax = 0): Pause {
   let startedMs = env.monotonicMs();
+  const nextTurn = async (): Promise<void> => {
+    await yieldToEventLoop(env);
+    for (let skipped = 0; skipped < skipsMax && env.loopIterationMs() > LONG_ITERATION_MS; skipped++)
+      await yieldToEventLoop(env);
+    startedMs = env.monotonicMs();
+  };
   return () => {
     if (!isLoopBudgetSpent(env) || env.monotonicMs() - startedMs < sliceMs) return undefined;
-    return yieldToEventLoop(env).then(() => {
-      startedMs = env.monotonicMs();
-    });
+    return nextTurn();
   };
 }
 
