@@ -20,6 +20,7 @@ import { Sqlite } from './sqlite.js';
 
 const ROUNDS = 3;
 const ROUND_MS = 500;
+const LOAD_PARTS = 4;
 const BURST = 200;
 const CREATE = 'FT.CREATE i PREFIX 1 d: SCHEMA body TEXT kind TAG grp TAG SORTABLE time NUMERIC SORTABLE';
 
@@ -88,13 +89,16 @@ export async function runSearch(args: readonly string[]): Promise<Verdict> {
     await TalusServer.startSingle({ poolBytes }),
   ];
   try {
-    // The speed of a machine drifts, so SQLite loads the documents both before and after Talus.
-    const earlier = new Sqlite(poolBytes);
-    const earlierMs = await earlier.load(documents).finally(() => removeDirectory(earlier.directory));
+    const sqliteMs = [await sqlite.load(documents)];
+    const loadSqliteAgain = async (): Promise<void> => {
+      const other = new Sqlite(poolBytes);
+      sqliteMs.push(await other.load(documents).finally(() => removeDirectory(other.directory)));
+    };
+    const largeMs = await load(large, documents, loadSqliteAgain);
     const loads = [
       await load(small, documents.slice(0, count / 10)),
-      await load(large, documents),
-      (earlierMs + (await sqlite.load(documents))) / 2,
+      largeMs,
+      sumOf(sqliteMs, (ms) => ms) / sqliteMs.length,
     ] as const;
     for (const event of events) for (const server of [small, large]) await server[event]();
     const addRow = startTable(report, {
@@ -164,15 +168,29 @@ async function elapsedMs(work: () => Promise<unknown>): Promise<number> {
   return performance.now() - startMs;
 }
 
-/** Like `measure`, it returns the server's CPU time in milliseconds. */
-async function load(server: TalusServer, documents: readonly CorpusDocument[]): Promise<number> {
+/**
+ * Like `measure`, it returns the server's CPU time in milliseconds. The speed of a machine drifts, so the server is suspended
+ * after each part of the documents while `baseline` runs.
+ */
+async function load(
+  server: TalusServer,
+  documents: readonly CorpusDocument[],
+  baseline?: () => Promise<void>,
+): Promise<number> {
   await withClient(server, (client) => client.query(...CREATE.split(' ')));
   const beforeMs = cpuMs(server.pid);
-  await sendWrites(server.address.port, 0, documents.length, (at) => [
-    'HSET',
-    `d:${at}`,
-    ...Object.entries(documents[at]!).flat(),
-  ]);
+  const step = Math.ceil(documents.length / LOAD_PARTS);
+  for (let from = 0; from < documents.length; from += step) {
+    await server.takeTurn(() =>
+      sendWrites(server.address.port, from, Math.min(documents.length, from + step), (at) => [
+        'HSET',
+        `d:${at}`,
+        ...Object.entries(documents[at]!).flat(),
+      ]),
+    );
+    await baseline?.();
+  }
+  for (const pid of server.cluster.processes()) process.kill(pid, 'SIGCONT');
   await waitForMerges([server.pid]);
   return cpuMs(server.pid) - beforeMs;
 }

@@ -14,7 +14,7 @@ const WAITING_MAX = 100_000;
 export class ConcurrencyLimiter {
   private readonly waiting = new Set<() => void>();
   private limit: number;
-  private running = 0;
+  running = 0;
 
   constructor(
     private readonly env: Pick<Env, 'after'>,

@@ -14,8 +14,8 @@ import { type Pause, timeSlices } from './storage/task.js';
 const NAME = 'reads';
 /** For all slots of one table on a node. More would only lengthen each event loop iteration. */
 const CONCURRENT_READS_MAX = 8;
-const SLICE_MS = 0.5;
-const SKIPPED_TURNS_MAX = 3;
+/** What they get together in an iteration that other work has filled. */
+const SLICE_MS = 4;
 const PART_BYTES = 256 * 1024;
 /** In units of the request timeout: how long a request waits, and when a search that nobody asks for is canceled. */
 const WAITS = { reply: 0.25, abandoned: 3 };
@@ -97,7 +97,7 @@ export class RunningReads implements DerivedIndex {
     const [memory, deadlineMs] = [new Reservation(env.memory.queries), env.monotonicMs() + timeoutMs];
     const run = async (): Promise<void> => {
       await host.yieldIfDue();
-      const slices = timeSlices(env, SLICE_MS, SKIPPED_TURNS_MAX);
+      const slices = timeSlices(env, SLICE_MS, limiterOf(host));
       const pause: Pause = () => {
         host.checkState();
         if (this.reads.get(id) !== read || env.monotonicMs() > deadlineMs)

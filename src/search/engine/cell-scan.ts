@@ -23,6 +23,7 @@ const PATIENCE = { unfiltered: 0.5, filtered: 3 };
 /** It reads at least this many eligible vectors for each result. */
 const SCANNED_PER_RESULT = 40;
 
+const LONG_CELL_BLOCKS = 4;
 const REJECTED_MAX = 65_536;
 
 export interface Collector {
@@ -142,6 +143,7 @@ export class CellScan implements EstimateSink {
     distances[cell] = Number.POSITIVE_INFINITY;
     [this.source, this.hasResult, this.threshold] = [source, false, this.collector.threshold];
     let entry = cell * ENTRIES_PER_CELL;
+    task.readsAhead = list.count > LONG_CELL_BLOCKS * source.cells;
     await task.repeat(() => {
       if (list.jump(entry) !== entry) return false;
       estimator.scan(list, this);
@@ -149,6 +151,7 @@ export class CellScan implements EstimateSink {
       entry++;
       return true;
     });
+    task.readsAhead = false;
     return this.hasResult;
   }
 }

@@ -13,6 +13,7 @@ import { blockRow, type Run } from './run.js';
 const WORK_PER_CHECK = 2048;
 const BLOCK_WORK = 512;
 const LONG_ITERATION_MS = 12;
+const SKIPPED_TURNS_MAX = 3;
 /** A task keeps this many of the blocks that it has loaded, whatever the cache does. */
 const RECENT_BLOCKS = 256;
 const READ_AHEAD_BLOCKS = 12;
@@ -26,24 +27,28 @@ export type Pause = () => Promise<void> | undefined;
 export type BlockSource = Pick<IndexHost, 'readNow' | 'read' | 'readAhead'>;
 
 /**
- * Returns a `Pause` that yields when the event loop is busy, but only after the caller has had a slice of its own. It passes up
- * as many as `skipsMax` turns in iterations that are already long, as during a garbage collection.
+ * Returns a `Pause` that yields when the event loop is busy, but only after the caller has had a slice of its own. Tasks that
+ * share a slice divide it, and pass up a few turns in iterations that are already long, as during a garbage collection.
  */
-export function timeSlices(env: Env, sliceMs: number, skipsMax = 0): Pause {
+export function timeSlices(env: Env, sliceMs: number, sharers = { running: 1 }): Pause {
   let startedMs = env.monotonicMs();
   const nextTurn = async (): Promise<void> => {
     await yieldToEventLoop(env);
+    const skipsMax = Math.min(SKIPPED_TURNS_MAX, sharers.running - 1);
     for (let skipped = 0; skipped < skipsMax && env.loopIterationMs() > LONG_ITERATION_MS; skipped++)
       await yieldToEventLoop(env);
     startedMs = env.monotonicMs();
   };
   return () => {
-    if (!isLoopBudgetSpent(env) || env.monotonicMs() - startedMs < sliceMs) return undefined;
+    if (!isLoopBudgetSpent(env) || env.monotonicMs() - startedMs < sliceMs / Math.max(1, sharers.running))
+      return undefined;
     return nextTurn();
   };
 }
 
 export class Task {
+  /** Set while the task reads runs of several blocks, so that the first missing one brings the others along. */
+  readsAhead = false;
   private credit = WORK_PER_CHECK;
   private missing: readonly [Run, number] | undefined;
   /** Holds every block that the current step has loaded, so that it makes progress however small the cache is. */
@@ -149,7 +154,7 @@ export class Task {
     this.missing = undefined;
     const isLoaded = (other: number): boolean =>
       run.cached.has(other) || this.recent.get(run)?.has(other) === true;
-    const count = this.recent.get(run)?.has(number - 1) ? READ_AHEAD_BLOCKS : 0;
+    const count = this.readsAhead || this.recent.get(run)?.has(number - 1) ? READ_AHEAD_BLOCKS : 0;
     const ahead = Array.from({ length: count }, (_, at) => number + 1 + at).filter(
       (other) => !isLoaded(other),
     );
