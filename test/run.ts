@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
+import { runSync } from '../testkit/child.js';
 import { Results } from './runner/results.js';
 import { runFile } from './runner/run-file.js';
 import { type Job, listFiles, planJobs, type Shard, SUITES } from './runner/suites.js';
@@ -24,6 +25,10 @@ const command = new Command('node dist/test/run.js')
   .option('--unit', 'run the self-contained tests of the core directories')
   .option('--operations', 'run the *.long.ts files that CI runs on every change')
   .option('--long', 'run the *.long.ts files')
+  .option(
+    '--release',
+    'run all files, including the *.release.ts files, and record the commit of each result',
+  )
   .option('--shard <i/n>', 'run the i-th of n disjoint parts of the suite', parseShard)
   .option('--resume', 'leave out the files in which every test has already passed')
   .option('--summary', 'print the recorded results without running anything')
@@ -37,6 +42,9 @@ if (chosen.length > 1) command.error(`error: --${chosen.join(' and --')} cannot 
 const suite = SUITES[chosen[0] ?? 'regular'];
 const jobs = planJobs(selectFiles(command.args), options.shard ?? { index: 1, count: 1 });
 const results = new Results(options.results);
+const commit = options.release
+  ? runSync('git', ['describe', '--always', '--dirty'], { cwd: packageRoot() }).trim()
+  : undefined;
 const interrupt = new AbortController();
 for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => interrupt.abort());
 
@@ -77,7 +85,7 @@ async function runJob({ name, paths }: Job): Promise<void> {
   const timeoutMs = (options.timeout ?? suite.timeoutMinutes) * 60_000;
   const result = await runFile(paths, { logPath, timeoutMs, interrupt: interrupt.signal });
   if (interrupt.signal.aborted) return;
-  results.write(name, result);
+  results.write(name, { ...result, commit });
   console.log(`${result.status.padEnd(7)} ${result.seconds.toFixed(1).padStart(7)} s  ${name}`);
   if (result.status === 'failed') console.log(readFileSync(logPath, 'utf8').slice(-SHOWN_LOG_LENGTH_MAX));
 }

@@ -8,12 +8,12 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import type { Command } from 'commander';
 import { createProgram } from '../../src/cli/program.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { talusOutput } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { listCommandLines } from './command-lines.js';
 import { listLeaves } from './shape.js';
 
 const readJson = (...path: string[]) => JSON.parse(readFileSync(join(...path), 'utf8'));
@@ -37,16 +37,7 @@ before(async () => {
 after(() => cluster.stop());
 
 test('every released subcommand, flag and setting still exists', async () => {
-  const listNames = (command: Command, parents: readonly string[]): string[] => {
-    const paths = parents.flatMap((parent) =>
-      [command.name(), ...command.aliases()].map((name) => `${parent} ${name}`.trim()),
-    );
-    return [
-      ...paths.flatMap((path) => [path, ...command.options.map(({ long }) => `${path} ${long}`)]),
-      ...command.commands.flatMap((subcommand) => listNames(subcommand, paths)),
-    ];
-  };
-  assertStillExist('command line', listNames(await createProgram(), ['']));
+  assertStillExist('command line', listCommandLines(await createProgram()));
 });
 
 test('JSON output keeps every released field and its type', async () => {

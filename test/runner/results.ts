@@ -7,6 +7,7 @@ export interface FileResult {
   /** A file counts as skipped only if none of its tests ran. */
   readonly status: TestOutcome['status'];
   readonly seconds: number;
+  readonly commit?: string | undefined;
   readonly tests: readonly TestOutcome[];
 }
 
@@ -43,6 +44,7 @@ export class Results {
   summarize(names: readonly string[]): { readonly text: string; readonly isSuccess: boolean } {
     const files = { passed: 0, failed: 0, skipped: 0, 'not run': 0 };
     const tests = { passed: 0, failed: 0, skipped: 0 };
+    const commits: Record<string, number> = {};
     const sections = new Map<string, string>();
     const list = (heading: string, line: string): void =>
       void sections.set(heading, `${sections.get(heading) ?? `\n${heading}\n`}  ${line}\n`);
@@ -50,6 +52,8 @@ export class Results {
       const result = this.read(file);
       files[result?.status ?? 'not run']++;
       if (result === undefined) list('Not run:', file);
+      else if (result.commit !== undefined)
+        commits[`at ${result.commit}`] = 1 + (commits[`at ${result.commit}`] ?? 0);
       const skips = new Map<string, number>();
       for (const { name, status, reason } of result?.tests ?? []) {
         tests[status]++;
@@ -58,6 +62,7 @@ export class Results {
       }
       for (const [reason, count] of skips) list(`Skipped: ${reason}`, `${file} (${count})`);
     }
+    if (Object.keys(commits).length > 0) list('Commits at which the files ran:', formatCounts(commits));
     const counts = `\nFiles: ${formatCounts(files)}\nTests: ${formatCounts(tests)}\n`;
     return {
       text: counts + [...sections.values()].sort().join(''),

@@ -87,6 +87,13 @@ test('a missing Debian package is a reason to skip, unless packages are required
   assert.equal(required.code, 1);
 });
 
+test('the summary of a resumed release check shows that its results come from several commits', (context) => {
+  const results = new Results(temporaryDirectory(context));
+  for (const [name, commit] of Object.entries({ a: 'old', b: 'new', c: 'new' }))
+    results.write(name, { status: 'passed', seconds: 1, tests: [], commit });
+  assert.match(results.summarize(['a', 'b', 'c']).text, /1 at old, 2 at new/);
+});
+
 test('every file is in exactly one shard', () => {
   const files = listFiles(SUITES.long);
   const jobs = [1, 2, 3].flatMap((index) => planJobs(files, { index, count: 3 }));

@@ -42,6 +42,11 @@ export const SUITES = {
     timeoutMinutes: 40,
   },
   long: { includes: isLong, concurrency: 1, timeoutMinutes: 240 },
+  release: {
+    includes: (name) => isRegular(name) || isLong(name) || name.endsWith('.release'),
+    concurrency: 1,
+    timeoutMinutes: 240,
+  },
 } satisfies Record<string, Suite>;
 
 /** The files that run in one process. */
