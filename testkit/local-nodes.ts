@@ -45,7 +45,7 @@ export function waitUntilSettled(admin: AdminClient, replicas: number): Promise<
   return within(`all slots have ${replicas} replicas`, isSettled, undefined, POLL_MS);
 }
 
-/** Splits the default table and spreads its slots over all nodes, as the operations guide describes. */
+/** Splits the default table and spreads its slots over all nodes, as docs/guides/nodes.md describes. */
 export async function spreadDefaultTable(admin: AdminClient, slots: number, replicas: number): Promise<void> {
   await waitUntilSettled(admin, replicas);
   await retry(() => admin.setTableSlots({ table: 'default', slots }), undefined, POLL_MS);

@@ -1,6 +1,6 @@
 /**
  * Checks that docs/reference/settings.md matches the program's settings and metrics, and that the program
- * accepts the configuration files in docs/guides/operations.md.
+ * accepts the configuration files in docs/guides/deploy.md.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -17,11 +17,11 @@ test('the tables of docs/reference/settings.md are up to date (node dist/test/cl
   assert.equal(page, withReference(page));
 });
 
-const OPERATIONS = join(packageRoot(), 'docs/guides/operations.md');
+const DEPLOY_GUIDE = join(packageRoot(), 'docs/guides/deploy.md');
 
-test('the program accepts the YAML examples in docs/guides/operations.md', () => {
+test('the program accepts the YAML examples in docs/guides/deploy.md', () => {
   const files = [
-    ...readFileSync(OPERATIONS, 'utf8').matchAll(/^```yaml\n# (node|pm)\.yaml[^\n]*\n([\s\S]*?)^```/gm),
+    ...readFileSync(DEPLOY_GUIDE, 'utf8').matchAll(/^```yaml\n# (node|pm)\.yaml[^\n]*\n([\s\S]*?)^```/gm),
   ];
   assert.deepEqual(
     files.map(([, process]) => process),

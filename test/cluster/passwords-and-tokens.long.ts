@@ -128,7 +128,7 @@ async function tokens(...lines: readonly string[]): Promise<void> {
   assert.equal(previousFingerprints.split(' ').length, lines.length);
 }
 
-test('the cluster token is rotated as described in docs/guides/operations.md, and no write fails', async () => {
+test('the cluster token is rotated as described in docs/guides/security.md, and no write fails', async () => {
   const old = readFileSync(join(cluster.dataDir, 'cluster-token'), 'utf8').trim();
   const writer = client(1, 'default:second/0');
   let writing = true;

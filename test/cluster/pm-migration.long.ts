@@ -1,5 +1,5 @@
 /**
- * Migrates PM's metadata in a running cluster with the commands from docs/guides/operations.md, while clients
+ * Migrates PM's metadata in a running cluster with the commands from docs/guides/deploy.md, while clients
  * write through all nodes. The cluster starts on the second release with a separate PM process and is
  * upgraded node by node. Its PM then moves into the nodes, to etcd, and back into the nodes.
  */
@@ -19,7 +19,7 @@ import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 
 const NODES = [1, 2, 3];
-const PAGE = readFileSync(join(packageRoot(), 'docs/guides/operations.md'), 'utf8');
+const PAGE = readFileSync(join(packageRoot(), 'docs/guides/deploy.md'), 'utf8');
 const [DRY_RUN = [], TO_NODES = [], TO_PM = []] = [...PAGE.matchAll(/^npx talus (pm move [^#\n]*)/gm)].map(
   ([, line]) => line!.trim().split(' '),
 );

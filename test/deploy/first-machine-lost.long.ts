@@ -1,5 +1,5 @@
 /**
- * Runs the first section of docs/guides/operations.md as written: three machines form a cluster with one
+ * Runs the first section of docs/guides/deploy.md as written: three machines form a cluster with one
  * command each. Then the first machine is lost with its disk, and a new one replaces it. The machines are
  * namespaces that exist only for this test. Requires root.
  */

@@ -22,7 +22,7 @@ test('the runbook has a section for each alert', () => {
   );
 });
 
-test('every section and every command of the operations guide has a step', () => {
+test('every section and every command of the guides has a step', () => {
   assert.deepEqual(untested(PAGE), [], 'add steps to test/deploy/operations-steps.ts');
   for (const file of Object.values(TESTED_ELSEWHERE))
     assert.ok(existsSync(join(packageRoot(), 'test', file)), file);

@@ -4,12 +4,32 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 
-const GUIDES = ['operations', 'backup', 'migrating-from-redis', 'upgrading', 'runbook'];
+const GUIDES = [
+  'deploy',
+  'monitoring',
+  'tables',
+  'nodes',
+  'sizing',
+  'backup',
+  'migrating-from-redis',
+  'upgrading',
+  'runbook',
+];
 
-/** The text of all guides that contain procedures. Their section titles must be unique. */
-export const PAGE = GUIDES.map((name) =>
-  readFileSync(join(packageRoot(), `docs/guides/${name}.md`), 'utf8'),
-).join('\n');
+const readGuide = (name: string): string =>
+  readFileSync(join(packageRoot(), `docs/guides/${name}.md`), 'utf8');
+
+/** Returns a second-level section of a guide, with its subsections. */
+function readSection(name: string, title: string): string {
+  const section = readGuide(name)
+    .split(/^(?=## )/m)
+    .find((text) => text.startsWith(`## ${title}\n`));
+  assert.ok(section !== undefined, `${name}.md has no section "${title}"`);
+  return section;
+}
+
+/** The text of the procedures that the steps run. Their section titles must be unique. */
+export const PAGE = [...GUIDES.map(readGuide), readSection('security', 'Access control')].join('\n');
 
 interface Section {
   readonly title: string;

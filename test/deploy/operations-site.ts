@@ -1,5 +1,5 @@
 /**
- * The machines on which the operations guide is run: node-1 to node-5 at 10.0.0.1 to 10.0.0.5, each with its
+ * The machines on which the operator's guides are run: node-1 to node-5 at 10.0.0.1 to 10.0.0.5, each with its
  * own network namespace, host name and /var/lib/talus. They share the operator's working directory,
  * /etc/talus and /mnt/backup. Must be created inside `runIsolated`.
  */

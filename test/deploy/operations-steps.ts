@@ -36,7 +36,9 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'Access control': 'cluster/passwords-and-tokens.long.ts',
   'Run several nodes on a machine': 'cli/local-nodes.long.ts',
   'Search indexes': 'import-export/indexes.long.ts',
-  Sizing: 'cluster/placement-options.long.ts',
+  'CPU and placement': 'cluster/placement-options.long.ts',
+  Memory: 'cluster/memory.long.ts',
+  Disk: 'cluster/disk-space.long.ts',
 };
 
 const PASSWORD = 'first-password';

@@ -8,6 +8,6 @@ import { runIsolated } from './machines.js';
 import { ROUTINE_SCENARIOS } from './operations-steps.js';
 
 for (const name of Object.keys(ROUTINE_SCENARIOS))
-  test(`the operations guide runs as written: ${name}`, { skip: reasonNoNamespaces(false) ?? false }, () => {
+  test(`the guides run as written: ${name}`, { skip: reasonNoNamespaces(false) ?? false }, () => {
     runIsolated('operations-main.js', name);
   });

@@ -34,7 +34,7 @@ test('the package contains every compiled source file and the proto files', () =
       'bin/package.json',
       'LICENSE',
       'README.md',
-      'docs/guides/operations.md',
+      'docs/guides/deploy.md',
       'docs/reference/settings.md',
       'dist/board/index.html',
     ],

@@ -26,7 +26,7 @@ const IS_EACH_LOST = process.argv[2] === 'each';
 /** Three initial machines, plus one for each machine that is lost. */
 const NUMBERS = IS_EACH_LOST ? [1, 2, 3, 4, 5, 6] : [1, 2, 3, 4];
 
-const page = readFileSync(join(packageRoot(), 'docs/guides/operations.md'), 'utf8');
+const page = readFileSync(join(packageRoot(), 'docs/guides/deploy.md'), 'utf8');
 const section = page.slice(
   page.indexOf('## Deploy on three machines'),
   page.indexOf('## Deploy with configuration files'),

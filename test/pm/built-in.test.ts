@@ -144,7 +144,7 @@ test('a reinstalled node gets its replicas while another node is down, and the d
   assert.deepEqual(cluster.replicaNodeIds(MANAGER_TABLE), [1, 3, 4, 5, 6]);
 });
 
-test('after the loss of a majority, status recommends the commands of the operations guide', async () => {
+test('after the loss of a majority, status recommends the commands of the runbook', async () => {
   const cluster = await Cluster.start(3);
   for (const nodeId of [2, 3]) cluster.kill(nodeId);
   await cluster.pass(2);

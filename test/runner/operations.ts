@@ -11,6 +11,7 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
   ],
   concepts: ['cluster/async-failover.test', 'cluster/range-table.long'],
   dashboard: ['dashboard/page.test'],
+  deploy: ['cli/every-option.long', 'deploy/first-machine-lost.long', 'deploy/recovery.long'],
   install: [
     'cluster/start.long',
     'cluster/startup-errors.long',
@@ -25,17 +26,11 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
     'import-export/scan.long',
     'import-export/sources.long',
   ],
-  operations: [
-    'cli/commands.long',
-    'cli/every-option.long',
+  monitoring: ['cluster/status.long', 'cluster/tracing.long', 'deploy/operations.long'],
+  nodes: [
     'cli/local-nodes.long',
     'cluster/disk-space.long',
     'cluster/drain-one-node.long',
-    'cluster/placement-options.long',
-    'cluster/replica-count.long',
-    'cluster/status.long',
-    'cluster/tracing.long',
-    'deploy/first-machine-lost.long',
     'deploy/operations.long',
     'deploy/recovery.long',
   ],
@@ -55,8 +50,15 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
     'pm/etcd-failures.long',
   ],
   search: ['search/backup.long'],
-  security: ['cli/local-nodes-trust.long', 'cluster/passwords-and-tokens.long'],
+  security: [
+    'cli/local-nodes-trust.long',
+    'cluster/passwords-and-tokens.long',
+    'deploy/operations.long',
+    'deploy/recovery.long',
+  ],
   sentinel: ['clients/sentinel.long'],
+  sizing: ['cluster/memory.long', 'cluster/placement-options.long'],
+  tables: ['cli/commands.long', 'cluster/replica-count.long', 'deploy/operations.long'],
   upgrading: ['cluster/released-data.long', 'cluster/upgrade-first-release.long', 'cluster/upgrade.long'],
 };
 
