@@ -1,6 +1,6 @@
 /**
- * The tables of docs/reference/settings.md, made from the settings' schemas and the metrics' own texts. Run
- * with `--write` to bring the page up to date; a test compares the two.
+ * Fills in the tables and lists of docs/reference/settings.md from the settings' schemas and the metrics' help
+ * texts. Run with `--write` to bring the page up to date; a test compares the two.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,8 +15,8 @@ import { createHealth } from '../../src/pm/services/health.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { toKebabCase } from '../../src/runtime/config.js';
 
-const BEGIN = '<!-- reference: begin -->\n';
-const END = '<!-- reference: end -->';
+/** The page lists the settings whose description has this sentence, instead of repeating it. */
+const CHANGEABLE = ' Can be changed with CONFIG SET.';
 const PAGE = join(packageRoot(), 'docs/reference/settings.md');
 
 interface SettingFacts {
@@ -29,12 +29,13 @@ export function readPage(): string {
   return readFileSync(PAGE, 'utf8');
 }
 
-/** The page with the reference as it should be. */
+/** Replaces the text between each `<!-- name -->` and `<!-- /name -->`. */
 export function withReference(page: string): string {
-  const [before, rest] = page.split(BEGIN);
-  const after = rest?.split(END)[1];
-  if (before === undefined || after === undefined) throw new Error(`${PAGE} has no place for the tables`);
-  return `${before}${BEGIN}${reference()}${END}${after}`;
+  return Object.entries(generatedBlocks()).reduce((text, [name, block]) => {
+    const between = new RegExp(`(?<=<!-- ${name} -->\n).*(?=<!-- /${name} -->)`, 's');
+    if (!between.test(text)) throw new Error(`${PAGE} lacks the markers for "${name}"`);
+    return text.replace(between, () => block);
+  }, page);
 }
 
 /**
@@ -55,9 +56,10 @@ interface Setting {
   readonly name: string;
   readonly default: string;
   readonly text: string;
+  readonly isChangeable: boolean;
 }
 
-function reference(): string {
+function generatedBlocks(): Record<string, string> {
   // Only names and texts are asked for, so there need not be anything to measure.
   const node = nodeMetrics({ replicas: {} } as never, {} as never);
   const pm = createHealth({} as never, {} as never).metrics;
@@ -66,15 +68,17 @@ function reference(): string {
   const ofNode = settingsOf(nodeConfigSchema);
   const ofPm = settingsOf(pmConfigSchema);
   const own = ofNode.filter((one) => !isManaging(one));
-  return [
-    `## Node settings\n\n${tableOf(own.filter(({ name }) => !TUNED.has(name)))}`,
-    '## Placement settings\n\nThese settings apply to a standalone PM and to nodes that run the built-in PM.\n\n' +
-      tableOf(ofPm.filter(isManaging).map((one) => withBothDefaults(one, ofNode))),
-    `## Standalone PM settings\n\n${tableOf(ofPm.filter((one) => !isManaging(one)))}`,
-    '## Advanced node settings\n\nYou rarely need to change these settings. Their defaults suit most machines.\n\n' +
-      tableOf(own.filter(({ name }) => TUNED.has(name))),
-    `## Metrics\n\n${metrics([node, pm])}`,
-  ].join('\n');
+  const standalone = ofPm.filter((one) => !isManaging(one));
+  const isShared = (one: Setting): boolean => own.some((other) => rowOf(other) === rowOf(one));
+  return {
+    node: tableOf(own.filter(({ name }) => !TUNED.has(name))),
+    changeable: listOf(ofNode.filter(({ isChangeable }) => isChangeable)),
+    placement: tableOf(ofPm.filter(isManaging).map((one) => withBothDefaults(one, ofNode))),
+    pm: tableOf(standalone.filter((one) => !isShared(one))),
+    shared: listOf(standalone.filter(isShared)),
+    advanced: tableOf(own.filter(({ name }) => TUNED.has(name))),
+    metrics: metrics([node, pm]),
+  };
 }
 
 function withBothDefaults(ofPm: Setting, ofNodes: readonly Setting[]): Setting {
@@ -91,13 +95,22 @@ function settingsOf(schema: z.ZodObject): readonly Setting[] {
     // A secret is set by its file, which has no text of its own.
     if (facts.description === undefined) return [];
     const name = facts.secret ? `${toKebabCase(key)}-file` : toKebabCase(key);
-    return [{ name, default: shown(facts.default), text: facts.description.replace(/[|<]/g, '\\$&') }];
+    const text = facts.description.replace(CHANGEABLE, '').replace(/[|<]/g, '\\$&');
+    const isChangeable = facts.description.includes(CHANGEABLE);
+    return [{ name, default: shown(facts.default), text, isChangeable }];
   });
 }
 
 function tableOf(settings: readonly Setting[]): string {
-  const rows = settings.map((one) => `| \`${one.name}\` | ${one.default} | ${one.text} |\n`);
-  return `| Setting | Default | Description |\n|---|---|---|\n${rows.join('')}`;
+  return `| Setting | Default | Description |\n|---|---|---|\n${settings.map(rowOf).join('')}`;
+}
+
+function rowOf(setting: Setting): string {
+  return `| \`${setting.name}\` | ${setting.default} | ${setting.text} |\n`;
+}
+
+function listOf(settings: readonly Setting[]): string {
+  return `${settings.map(({ name }) => `\`${name}\``).join(', ')}\n`;
 }
 
 function shown(value: unknown): string {
