@@ -3,10 +3,11 @@
  * the page up to date; a test compares the two.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { CommandSpec } from '../../src/commands/core/command-spec.js';
 import { commandTable } from '../../src/commands/core/command-table.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 
 const GROUPS: readonly (readonly [CommandSpec['group'], string])[] = [
   ['string', 'Strings'],
@@ -46,49 +47,33 @@ export function renderPage(): string {
 }
 
 function groupLine(group: CommandSpec['group'], title: string): string {
-  const rows = commandTable
-    .filter((row) => row.group === group)
-    .flatMap((row) =>
-      row.subcommands === undefined || row.arity === -1 ? [row, ...(row.subcommands ?? [])] : row.subcommands,
-    );
-  return rows.length === 0 ? '' : `**${title}**: ${rows.map(nameOf).join(', ')}\n`;
+  const specs = commandTable.filter((spec) => spec.group === group);
+  return specs.length === 0 ? '' : `**${title}**: ${specs.map(entryOf).join(', ')}\n`;
 }
 
-function nameOf(row: CommandSpec): string {
-  const name = `\`${row.name.replace('|', ' ').toUpperCase()}\``;
-  const way = wayOver(row);
-  return way === undefined ? name : `${name} (${way})`;
+function entryOf(spec: CommandSpec): string {
+  const name = `\`${spec.name.split('|').at(-1)!.toUpperCase()}\``;
+  if (spec.subcommands !== undefined) return `${name} [${spec.subcommands.map(entryOf).sort().join(', ')}]`;
+  const routing = routingOf(spec);
+  return routing === undefined ? name : `${name} (${routing})`;
 }
 
-function wayOver({ policy, group }: CommandSpec): string | undefined {
+function routingOf({ policy, group }: CommandSpec): string | undefined {
   switch (policy?.request) {
     case 'multi_shard':
       return 'per slot';
     case 'all_shards':
       return 'all slots';
     case 'special':
+      if (group === 'transactions') return 'per slot';
       return group === 'scripting' ? 'all slots' : 'cursor';
     case undefined:
       return undefined;
   }
 }
 
-/**
- * Finds the package root, which is the nearest parent directory with this package's package.json.
- */
 export function pagePath(): string {
-  let directory = dirname(fileURLToPath(import.meta.url));
-  while (!isRoot(directory)) directory = dirname(directory);
-  return join(directory, 'docs/reference/commands.md');
-}
-
-function isRoot(directory: string): boolean {
-  try {
-    return JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')).name === 'talus';
-  } catch {
-    if (dirname(directory) === directory) throw new Error('no package root above this file');
-    return false;
-  }
+  return join(packageRoot(), 'docs/reference/commands.md');
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url) && process.argv.includes('--write')) {
