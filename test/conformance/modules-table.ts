@@ -1,6 +1,6 @@
 /**
  * `node dist/test/conformance/modules-table.js [--write]`: how many answers of documents, filters and
- * sketches are those of Redis 8, by command. With `--write` the table goes into
+ * sketches are those of Redis 8, by module. With `--write` the table goes into
  * docs/reference/redis-suite.md.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -22,13 +22,9 @@ export function tableOf(verdicts: readonly Verdict[]): string {
   const own = verdicts.filter(({ command }) => command.includes('.'));
   const row = (name: string, cases: readonly Verdict[]): string =>
     `| ${name} | ${cases.length} | ${cases.filter(({ fault }) => fault === undefined).length} |\n`;
-  const rows = [...new Set(own.map(({ command }) => command))].sort().map((name) =>
-    row(
-      `\`${name.toUpperCase()}\``,
-      own.filter(({ command }) => command === name),
-    ),
-  );
-  return `| Command | Cases | Passed |\n|---|---|---|\n${rows.join('')}${row('all', own)}`;
+  const json = own.filter(({ command }) => command.startsWith('json.'));
+  const bloom = own.filter(({ command }) => !command.startsWith('json.'));
+  return `| Module | Cases | Passed |\n|---|---|---|\n${row('RedisJSON', json)}${row('RedisBloom', bloom)}`;
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
