@@ -10,7 +10,7 @@ export const sentinelSettings = {
   replicaPort: port
     .optional()
     .describe(
-      'Port for Sentinel clients that read from replicas. Reads on this port may be stale. Defaults to sentinel-port + 100.',
+      'Port for Sentinel clients that read from replicas. Reads of async tables on this port may be stale. Defaults to sentinel-port + 100.',
     ),
   sentinelMasterNames: z
     .array(z.string().regex(/^[\w.:-]+$/, 'a name of letters, digits, ".", ":", "_" and "-"'))
