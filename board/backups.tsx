@@ -1,8 +1,16 @@
-/** The Overview page's panel for the newest restore point and the gaps before it. */
+/** The Overview page's tile and panel for the newest restore point and the gaps before it. */
 import { formatGap, formatSpan } from '../src/cluster/backup-health.js';
 import type { BackupView } from '../src/pm/dashboard/wire.js';
-import { Panel } from './parts.js';
+import { Panel, Tile } from './parts.js';
 import { formatDateTime } from './words.js';
+
+export function BackupTile({ backup: { throughMs, ageMs } }: { readonly backup: BackupView }) {
+  return (
+    <Tile name="Last backup" value={throughMs === 0 ? '–' : `${formatSpan(ageMs)} ago`}>
+      {throughMs === 0 ? 'none recorded' : formatDateTime(throughMs)}
+    </Tile>
+  );
+}
 
 export function BackupPanel({
   backup: { throughMs, ageMs, intervalMs, gaps },

@@ -139,11 +139,11 @@ function SlowLog({
             <tr key={`${nodeId} ${atMs} ${at}`}>
               <td>{formatDateTime(atMs)}</td>
               <td class="number">{formatDuration(micros)}</td>
-              <td>{nodeName(nodes, nodeId)}</td>
+              <td class="long">{nodeName(nodes, nodeId)}</td>
               <td class="long">
                 <code>{words.map(formatArgument).join(' ')}</code>
               </td>
-              <td>
+              <td class="long client">
                 {address} {clientName}
               </td>
             </tr>

@@ -8,7 +8,7 @@ import type { Action, OpenDialog } from './dialog.js';
 import { NodeState } from './overview.js';
 import { Operation, Panel, Table } from './parts.js';
 import { createTable, dropOldPassword, dropTable, setPassword, setReplicas } from './table-actions.js';
-import { formatInteger, plural } from './words.js';
+import { formatBytes, formatInteger, plural } from './words.js';
 
 interface Props {
   readonly overview: Overview;
@@ -141,6 +141,11 @@ function Nodes({
 
 const PASSWORD_LABELS = ['none', 'set', 'set (old one still valid)'] as const;
 
+function formatSizeLimit({ sizeLimitBytes, evictionPolicy }: TableRow): string {
+  if (sizeLimitBytes === undefined) return '–';
+  return sizeLimitBytes === 0 ? 'none' : `${formatBytes(sizeLimitBytes)}, ${evictionPolicy}`;
+}
+
 function Tables({
   tables,
   openDialog,
@@ -162,6 +167,7 @@ function Tables({
             <th class="number">Slots</th>
             <th class="number">Replicas</th>
             <th class="number">Keys</th>
+            <th>Size limit</th>
             <th>Mode</th>
             <th>Password</th>
             <th />
@@ -180,6 +186,7 @@ function Tables({
                 {table.replicasWanted > table.replicas && ` of ${table.replicasWanted}`}
               </td>
               <td class="number">{formatInteger(table.keys)}</td>
+              <td>{formatSizeLimit(table)}</td>
               <td>{table.mode}</td>
               <td>{PASSWORD_LABELS[table.passwords]}</td>
               <td class="actions">

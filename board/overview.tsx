@@ -3,9 +3,9 @@
  */
 
 import type { Chart, NodeRow, Overview } from '../src/pm/dashboard/wire.js';
-import { BackupPanel } from './backups.js';
+import { BackupPanel, BackupTile } from './backups.js';
 import { LineChart, Sparkline } from './chart.js';
-import { Meter, Operation, Panel, Table } from './parts.js';
+import { Meter, Operation, Panel, Table, Tile } from './parts.js';
 import { ResourcePanels } from './resources.js';
 import { StoragePanel } from './storage.js';
 import {
@@ -24,7 +24,7 @@ export function OverviewPage({ overview, hour }: { readonly overview: Overview; 
   return (
     <>
       <HealthSummary overview={overview} />
-      <section class="tiles" aria-label="Current load">
+      <section class="tiles" aria-label="Summary">
         <Tile name="Commands" value={`${formatCount(now.callsPerSecond)}/s`}>
           {now.failedPerSecond > 0 ? `${formatCount(now.failedPerSecond)} errors/s` : 'no errors'}
         </Tile>
@@ -39,6 +39,7 @@ export function OverviewPage({ overview, hour }: { readonly overview: Overview; 
         <Tile name="Clients" value={formatInteger(now.clients)}>
           {plural(nodes.filter((node) => node.state !== 'down').length, 'node')} up
         </Tile>
+        {overview.backup && <BackupTile backup={overview.backup} />}
       </section>
       <CurrentActivity overview={overview} />
       <Panel title="Nodes">
@@ -93,24 +94,6 @@ function HealthSummary({ overview: { risks, nodes, tables } }: { readonly overvi
         replicated.
       </p>
     </section>
-  );
-}
-
-function Tile({
-  name,
-  value,
-  children,
-}: {
-  readonly name: string;
-  readonly value: string;
-  readonly children: unknown;
-}) {
-  return (
-    <div class="tile">
-      <h2>{name}</h2>
-      <strong>{value}</strong>
-      <p>{children as string}</p>
-    </div>
   );
 }
 

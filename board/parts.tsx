@@ -26,6 +26,24 @@ export function Panel({
   );
 }
 
+export function Tile({
+  name,
+  value,
+  children,
+}: {
+  readonly name: string;
+  readonly value: string;
+  readonly children: ComponentChildren;
+}) {
+  return (
+    <div class="tile">
+      <h2>{name}</h2>
+      <strong>{value}</strong>
+      <p>{children}</p>
+    </div>
+  );
+}
+
 /**
  * A responsive table. On a phone, each row becomes a card whose cells are labeled with their column names (see
  * board.css).

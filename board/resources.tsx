@@ -34,7 +34,7 @@ function Jobs({ nodes }: { readonly nodes: readonly NodeRow[] }) {
             {rows.map(({ name, kind, count, subject, done, total, debt }) => (
               <tr key={`${name} ${kind}`} class="storage">
                 <th scope="row">{name}</th>
-                <td>
+                <td class="long">
                   {kind}
                   <small>{count > 1 ? plural(count, 'job') : subject}</small>
                 </td>
@@ -80,7 +80,7 @@ function Memory({ nodes }: { readonly nodes: readonly NodeRow[] }) {
                   />
                   {limitBytes > 0 && <small>of {formatBytes(limitBytes)}</small>}
                 </td>
-                <td>
+                <td class="long">
                   {leaves.map((account) => (
                     <div key={account.name}>
                       {account.name}: {formatBytes(account.usedBytes)}

@@ -192,7 +192,7 @@ function SlotTable({ table, slots, nodes, openDialog }: SlotTableProps) {
               <th scope="row" class="number">
                 {first + at}
               </th>
-              <td>
+              <td class="long">
                 {slot.leader === 0 ? (
                   <span class="state bad">✕ no leader</span>
                 ) : (
@@ -200,7 +200,7 @@ function SlotTable({ table, slots, nodes, openDialog }: SlotTableProps) {
                 )}
                 {slot.full && <small> {slot.full}</small>}
               </td>
-              <td>{describeFollowers(slot, nodes)}</td>
+              <td class="long">{describeFollowers(slot, nodes)}</td>
               <td class="number">{formatInteger(slot.keys)}</td>
               <td class="number">{slot.bytes === 0 ? '–' : formatBytes(slot.bytes)}</td>
               <td class="actions">

@@ -1,16 +1,18 @@
 /**
  * Tests the dashboard in a browser against a small cluster: the first screen, safe display of arbitrary keys,
- * and confirmation of changes.
+ * layout, size limits, backups, and confirmation of changes.
  */
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { Browser } from 'playwright-core';
+import type { Browser, Page } from 'playwright-core';
 import { packageVersion } from '../../src/rpc/grpc/package-root.js';
 import { reasonMissing } from '../../testkit/debian.js';
 import { portOf } from '../../testkit/ports.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { openDashboard, PHONE, startBrowser } from './browser.js';
+import { DESKTOP, openDashboard, PHONE, startBrowser } from './browser.js';
+import { findClipped, LONG_NAME, useWideContent } from './layout.js';
 import { BYTES_KEY, DISPLAYED, SCRIPT_KEY, writeUnsafeKeys } from './unsafe-keys.js';
 
 const PHONE_WIDTH = PHONE.viewport!.width;
@@ -130,6 +132,80 @@ test('a button asks for confirmation and then does the same as the command line'
   await page.getByLabel('Type orders to confirm').fill('orders');
   await drop.click();
   await row.waitFor({ state: 'detached' });
+  await page.close();
+});
+
+/** For each page, waits until its widest content is displayed. */
+const SHOW_CONTENT: Readonly<Record<string, (page: Page) => Promise<void>>> = {
+  Overview: (page) => page.getByRole('region', { name: 'Memory by account' }).waitFor(),
+  Slots: async (page) => {
+    await page.getByRole('region', { name: 'Slots of table default' }).waitFor();
+    await page.getByRole('region', { name: 'Load by slot' }).locator('canvas').waitFor();
+  },
+  Commands: (page) => page.getByRole('region', { name: 'Slow commands' }).locator('table').waitFor(),
+  Operations: (page) => page.getByRole('button', { name: 'Drop old password…' }).waitFor(),
+  Data: async (page) => {
+    await page.getByRole('button', { name: 'Show indexes' }).click();
+    await page.getByRole('region', { name: 'Indexes' }).waitFor();
+    await page.getByLabel('Key pattern').fill(LONG_NAME);
+    await page.getByRole('button', { name: 'Show keys' }).click();
+    await page.getByRole('list', { name: 'Keys' }).getByRole('button').press('Enter');
+    await page.getByRole('region', { name: 'Value' }).locator('table').waitFor();
+  },
+};
+
+test('no page clips long names and messages, at 1280 px or on a phone', { skip }, async () => {
+  const client = await cluster.connect();
+  await client.call('HSET', LONG_NAME, LONG_NAME, LONG_NAME.repeat(5));
+  await client.call('FT.CREATE', LONG_NAME, 'PREFIX', '1', LONG_NAME, 'SCHEMA', LONG_NAME, 'TAG');
+  client.close();
+  const clipped: string[] = [];
+  for (const screen of [DESKTOP, PHONE]) {
+    const page = await openDashboard(browser, url, pageErrors, screen);
+    await useWideContent(page);
+    const links = page.getByRole('navigation').getByRole('link');
+    await links.first().waitFor();
+    assert.deepEqual(await links.allInnerTexts(), Object.keys(SHOW_CONTENT), 'every page is checked');
+    for (const [name, showContent] of Object.entries(SHOW_CONTENT)) {
+      await links.getByText(name).click();
+      await showContent(page);
+      for (const part of await findClipped(page))
+        clipped.push(`${name} at ${screen.viewport!.width} px: ${part}`);
+    }
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    await page.close();
+  }
+  assert.deepEqual(clipped, []);
+});
+
+test("the Operations page shows each table's size limit and eviction policy", { skip }, async () => {
+  const page = await openDashboard(browser, `${url}#operations`, pageErrors);
+  const limit = page.getByRole('row', { name: 'default' }).locator('[data-name="Size limit"]');
+  const client = await cluster.connect();
+  await limit.getByText('none').waitFor();
+  await client.call('CONFIG', 'SET', 'maxmemory', '500mb');
+  await limit.getByText('500 MiB, noeviction').waitFor();
+  await client.call('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru');
+  await limit.getByText('500 MiB, allkeys-lru').waitFor();
+  await client.call('CONFIG', 'SET', 'maxmemory', '0');
+  await limit.getByText('none').waitFor();
+  client.close();
+  await page.close();
+});
+
+test('the first screen shows the last backup', { skip }, async () => {
+  const page = await openDashboard(browser, url, pageErrors, { ...DESKTOP, timezoneId: 'UTC' });
+  const tile = page.locator('.tile', { hasText: 'Last backup' });
+  await tile.getByText('none recorded').waitFor();
+  const args = ['--json', '--cluster-token-file', join(cluster.dataDir, 'cluster-token')];
+  const backup = await cluster.talus('backup', join(cluster.directory, 'backup'), ...args);
+  assert.equal(backup.code, 0, backup.stderr);
+  const time = new Date(JSON.parse(backup.stdout).time).toISOString().replace(/T(.*)\..*/, ' $1');
+  await tile.getByText(/^\d+ \w+ ago$/).waitFor();
+  assert.equal(await tile.locator('p').innerText(), time);
+  await page.getByRole('region', { name: 'Backups' }).getByText(time).waitFor();
+  const { y, height } = (await tile.boundingBox())!;
+  assert.ok(y + height <= DESKTOP.viewport!.height, 'the tile is visible without scrolling');
   await page.close();
 });
 

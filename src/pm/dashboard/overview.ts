@@ -6,6 +6,7 @@
 
 import type { Activity, ProcessState, StorageActivity } from '../../cluster/activity.js';
 import { userTables } from '../../cluster/manager-table.js';
+import { evictionPolicyOf } from '../../cluster/table-limit.js';
 import type { NodeInfo, TableInfo } from '../../cluster/topology.js';
 import type { AdminNode } from '../../rpc/admin/admin-wire.js';
 import { hostPort } from '../../rpc/security/credentials.js';
@@ -216,6 +217,8 @@ function tableRow(table: TableInfo, health: HealthView): TableRow {
     keys: leaders.reduce((sum, leader) => sum + (leader?.report.keys ?? 0), 0),
     leaderless: leaders.filter((leader) => leader === undefined).length,
     changing: changing.length,
+    sizeLimitBytes: table.sizeLimitBytes ?? 0,
+    evictionPolicy: evictionPolicyOf(table),
   };
 }
 

@@ -127,6 +127,9 @@ export interface TableRow {
    */
   readonly leaderless: number;
   readonly changing: number;
+  /** 0 if the table has no limit. The limit and the policy are absent if the PM leader runs an older release. */
+  readonly sizeLimitBytes?: number;
+  readonly evictionPolicy?: string;
 }
 
 export interface OperationRow {
