@@ -85,7 +85,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
   backup: [runBackup, 'back up 10 GB under writes, through a split, a kill and an outage of the store'],
   memory: [runMemory, 'peak memory of nodes with 512 MiB under all kinds of large requests'],
-  soak: [runSoak, 'check that memory, file handles and disk usage stay flat for an hour'],
+  soak: [runSoak, 'two hours of real clients through an upgrade, kills and a restore'],
   'update-readme': [updateReadme, 'copy the tables in bench/out/ into bench/README.md'],
 };
 

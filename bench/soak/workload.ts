@@ -1,170 +1,135 @@
-/**
- * The soak test's workload. It writes, reads, trims, deletes and expires strings, hashes, lists, sets and
- * sorted sets, and periodically builds and removes a large key.
- *
- * The key space is larger than the buffer pool but fills within minutes, so nothing should grow after that.
- * Commands are chosen by a seeded random generator.
- */
-import { type Random, seededRandom } from '../../src/runtime/random.js';
-import { type Argument, command, type PipelinedClient, summarizeErrors } from '../load/pipelined-client.js';
+/** Starts operations at a fixed rate through all machines. The key space is fixed, so nothing should grow. */
+import { seededRandom } from '../../src/runtime/random.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { eventually } from '../../testkit/wait.js';
+import { ClientErrors } from './client-errors.js';
+import { Clients } from './clients.js';
+import type { Cluster } from './cluster.js';
+import { DATA_TABLES, type DataTable } from './dataset.js';
+import { JobEvents } from './job-events.js';
+import { JobLedger } from './job-ledger.js';
+import type { Machine } from './machine.js';
+import { createDatasets, type Datasets } from './schemas.js';
+import { checkDocument, createIndex } from './search.js';
+import { Tally } from './tally.js';
 
-const STRINGS = 300_000;
-const STRING_BYTES_MAX = 600;
-const HASHES = 5000;
-const FIELDS = 200;
-const LISTS = 2000;
-const LIST_LENGTH = 300;
-const SETS = 2000;
-const SET_MEMBERS = 1000;
-const SORTED_SETS = 2000;
-const SORTED_MEMBERS = 500;
-const EXPIRES_SECONDS_MIN = 5;
-const EXPIRES_SECONDS_MAX = 180;
+const SEED = 4711;
+const TICK_MS = 50;
+const EVENT_POLL_MS = 1000;
+/** A machine gets no further operations while it has this many in flight. */
+const IN_FLIGHT_MAX = 200;
+/** BullMQ takes up to 90 seconds to retry a job whose worker lost its machine. */
+const DRAIN_MS_MAX = 180_000;
+/** The shares of the operations. The remainder adds jobs. */
+export const SHARES: Readonly<Record<DataTable, number>> = { default: 0.6, cache: 0.3, products: 0.06 };
 
-/** The large key is built with small commands, and then deleted, overwritten or expired, in rotation. */
-const LARGE_MEMBERS = 100_000;
-const LARGE_MEMBERS_PER_COMMAND = 200;
-const LARGE_EVERY_MS = 20_000;
-
-/**
- * Values are random so that they do not compress. With compressible values, the engine's size is dominated by
- * data that awaits compaction, which fluctuates.
- */
-const FILLER_CHARACTERS = 1 << 20;
-const FILLER = randomText(FILLER_CHARACTERS);
-
-type Draw = (rng: Rng) => readonly Argument[];
-
-class Rng {
-  constructor(private readonly random: Random) {}
-
-  below(limit: number): number {
-    return this.random.u32() % limit;
-  }
-
-  text(bytesMax: number): string {
-    const from = this.below(FILLER_CHARACTERS - bytesMax);
-    return FILLER.slice(from, from + 1 + this.below(bytesMax));
-  }
-
-  seconds(): number {
-    return EXPIRES_SECONDS_MIN + this.below(EXPIRES_SECONDS_MAX - EXPIRES_SECONDS_MIN);
-  }
-
-  some<T>(count: number, one: () => readonly T[]): T[] {
-    return Array.from({ length: count }, one).flat();
-  }
-}
-
-function randomText(characters: number): string {
-  const random = seededRandom(0);
-  const bytes = Buffer.from(Array.from({ length: (characters / 4) * 3 }, () => random.below(256)));
-  return bytes.toString('base64');
-}
-
-const string = (rng: Rng): string => `s:${rng.below(STRINGS)}`;
-const hash = (rng: Rng): string => `h:${rng.below(HASHES)}`;
-const list = (rng: Rng): string => `l:${rng.below(LISTS)}`;
-const set = (rng: Rng): string => `e:${rng.below(SETS)}`;
-const sorted = (rng: Rng): string => `z:${rng.below(SORTED_SETS)}`;
-const field = (rng: Rng): string => `field:${rng.below(FIELDS)}`;
-const element = (rng: Rng): string => `member:${rng.below(SET_MEMBERS)}`;
-const ranked = (rng: Rng): string => `member:${rng.below(SORTED_MEMBERS)}`;
-
-/** Each command has a weight. The weights add up to 100. */
-const DRAWS: readonly (readonly [share: number, draw: Draw])[] = [
-  [16, (rng) => ['SET', string(rng), rng.text(STRING_BYTES_MAX)]],
-  [12, (rng) => ['SET', string(rng), rng.text(STRING_BYTES_MAX), 'EX', rng.seconds()]],
-  [14, (rng) => ['GET', string(rng)]],
-  [4, (rng) => ['DEL', string(rng)]],
-  [2, (rng) => ['EXPIRE', string(rng), rng.seconds()]],
-  [8, (rng) => ['HSET', hash(rng), ...rng.some(4, () => [field(rng), rng.text(60)])]],
-  [3, (rng) => ['HDEL', hash(rng), field(rng), field(rng)]],
-  [4, (rng) => ['HMGET', hash(rng), field(rng), field(rng)]],
-  [6, (rng) => ['RPUSH', list(rng), ...rng.some(4, () => [rng.text(100)])]],
-  [5, (rng) => ['LTRIM', list(rng), -LIST_LENGTH, -1]],
-  [3, (rng) => ['LRANGE', list(rng), 100, 109]],
-  [6, (rng) => ['SADD', set(rng), ...rng.some(8, () => [element(rng)])]],
-  [3, (rng) => ['SREM', set(rng), ...rng.some(8, () => [element(rng)])]],
-  [2, (rng) => ['SRANDMEMBER', set(rng), 3]],
-  [6, (rng) => ['ZADD', sorted(rng), ...rng.some(4, () => [rng.below(1_000_000), ranked(rng)])]],
-  [2, (rng) => ['ZREM', sorted(rng), ranked(rng), ranked(rng)]],
-  [2, (rng) => ['ZRANGE', sorted(rng), 100, 109]],
-  [1, (rng) => ['DEL', rng.below(2) === 0 ? hash(rng) : sorted(rng)]],
-  [1, (rng) => ['EXPIRE', rng.below(2) === 0 ? list(rng) : set(rng), rng.seconds()]],
-];
-const SHARES = DRAWS.reduce((sum, [share]) => sum + share, 0);
-
-function draw(rng: Rng): readonly Argument[] {
-  let left = rng.below(SHARES);
-  for (const [share, one] of DRAWS) {
-    if (left < share) return one(rng);
-    left -= share;
-  }
-  throw new Error('the command weights are inconsistent');
-}
-
-export class SoakLoad {
-  done = 0;
-  /** The number of lost connections, which should be zero. */
-  lost = 0;
-  private isStopped = false;
-  private readonly running: Promise<unknown>;
+export class Workload {
+  readonly clients = new Map<string, Clients>();
+  readonly datasets: Datasets;
+  readonly errors: ClientErrors;
+  readonly jobs: JobLedger;
+  readonly wrongReads: Tally;
+  readonly wrongSearches: Tally;
+  searches = 0;
+  scheduled = 0;
+  completed = 0;
+  private readonly events: JobEvents;
+  private readonly random = seededRandom(SEED);
+  private timers: readonly NodeJS.Timeout[] = [];
 
   constructor(
-    private readonly clients: readonly PipelinedClient[],
-    depth: number,
-    seed: number,
+    private readonly cluster: Cluster,
+    log: (text: string) => void,
   ) {
-    const drives = clients.flatMap((client, at) =>
-      Array.from({ length: depth }, (_, loop) => this.drive(client, new Rng(seededRandom(seed, at, loop)))),
+    const tally = (): Tally => new Tally((text) => log(`PROBLEM ${text}`));
+    this.datasets = createDatasets(cluster.options);
+    this.errors = new ClientErrors(tally());
+    this.jobs = new JobLedger(tally());
+    this.events = new JobEvents(this.jobs);
+    this.wrongReads = tally();
+    this.wrongSearches = tally();
+  }
+
+  async connect(machine: Machine): Promise<void> {
+    const clients = new Clients(this.cluster, machine, this.jobs, this.errors);
+    await eventually(`clients connect to ${machine.name}`, () => clients.isConnected);
+    this.clients.set(machine.name, clients);
+  }
+
+  async disconnect({ name }: Machine): Promise<void> {
+    const clients = this.clients.get(name)!;
+    this.clients.delete(name);
+    await clients.close();
+  }
+
+  /** Writes every key once. */
+  async fill(): Promise<void> {
+    const { redis } = this.pickClients()!;
+    await createIndex(redis.products);
+    for (const table of DATA_TABLES)
+      await this.datasets[table].forEachKey((key) => this.datasets[table].write(redis[table], key));
+  }
+
+  start(): void {
+    const startMs = performance.now();
+    const tick = (): void => {
+      const due = ((performance.now() - startMs) / 1000) * this.cluster.options.rate;
+      for (; this.scheduled < due; this.scheduled++) this.startOperation();
+    };
+    const poll = (): void => {
+      const clients = this.pickClients();
+      clients?.track('event reader', this.events.poll(clients.redis.jobs));
+    };
+    this.timers = [setInterval(tick, TICK_MS), setInterval(poll, EVENT_POLL_MS)];
+  }
+
+  /** Stops the load, lets the workers empty the queue, and closes all clients. */
+  async finish(): Promise<void> {
+    for (const timer of this.timers) clearInterval(timer);
+    for (const clients of this.clients.values()) await clients.waitForReplies();
+    const { redis, queue } = this.pickClients()!;
+    const isDrained = async (): Promise<boolean> => {
+      const remaining = await queue.getJobCountByTypes('waiting', 'active');
+      await this.events.poll(redis.jobs);
+      return remaining === 0;
+    };
+    await waitUntil(isDrained, DRAIN_MS_MAX, EVENT_POLL_MS);
+    for (const { machine } of [...this.clients.values()]) await this.disconnect(machine);
+  }
+
+  private pickClients(): Clients | undefined {
+    const usable = [...this.clients.values()].filter(
+      (one) => one.isConnected && one.inFlight.size < IN_FLIGHT_MAX,
     );
-    this.running = Promise.all([...drives, this.driveLarge(clients[0]!)]);
+    return usable[Math.floor(this.random.float() * usable.length)];
   }
 
-  get errors(): string {
-    return summarizeErrors(this.clients);
+  private startOperation(): void {
+    const clients = this.pickClients();
+    if (clients === undefined) return;
+    let draw = this.random.float();
+    const table = DATA_TABLES.find((name) => {
+      draw -= SHARES[name];
+      return draw < 0;
+    });
+    const operation = table === undefined ? clients.addJob() : this.update(clients, table);
+    clients.track(
+      `${table ?? 'jobs'} operation`,
+      operation.then(() => this.completed++),
+    );
   }
 
-  async stop(): Promise<void> {
-    this.isStopped = true;
-    await this.running;
-    for (const client of this.clients) client.close();
-  }
-
-  private async drive(client: PipelinedClient, rng: Rng): Promise<void> {
-    try {
-      while (!this.isStopped) {
-        await client.send(command(...draw(rng)));
-        this.done++;
-      }
-    } catch {
-      this.lost++;
-    }
-  }
-
-  private async driveLarge(client: PipelinedClient): Promise<void> {
-    const ends: readonly Draw[] = [
-      () => ['DEL', 'large'],
-      () => ['SET', 'large', 'small'],
-      () => ['EXPIRE', 'large', EXPIRES_SECONDS_MIN],
-    ];
-    const rng = new Rng(seededRandom(0));
-    try {
-      for (let round = 0; !this.isStopped; round++) {
-        const startMs = performance.now();
-        // The key may hold a string from the previous round, which would make SADD fail.
-        await client.send(command('DEL', 'large'));
-        for (let at = 0; at < LARGE_MEMBERS && !this.isStopped; at += LARGE_MEMBERS_PER_COMMAND) {
-          const some = Array.from({ length: LARGE_MEMBERS_PER_COMMAND }, (_, i) => `member:${at + i}`);
-          await client.send(command('SADD', 'large', ...some));
-        }
-        await client.send(command(...ends[round % ends.length]!(rng)));
-        const leftMs = LARGE_EVERY_MS - (performance.now() - startMs);
-        if (leftMs > 0 && !this.isStopped) await new Promise((resolve) => setTimeout(resolve, leftMs));
-      }
-    } catch {
-      this.lost++;
-    }
+  /** Reads a key before it writes the key, so that a new write never hides the loss of an earlier one. */
+  private update({ redis }: Clients, table: DataTable): Promise<void> {
+    const [dataset, client] = [this.datasets[table], redis[table]];
+    return dataset.withKey(this.random.below(dataset.ledger.keys), async (key) => {
+      const search = async (value: string | null): Promise<void> => {
+        if (table !== 'products') return;
+        await checkDocument(client, key, value, this.wrongSearches);
+        this.searches++;
+      };
+      await search(await dataset.read(client, key, this.wrongReads));
+      await search(await dataset.write(client, key));
+    });
   }
 }
