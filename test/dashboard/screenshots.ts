@@ -26,6 +26,14 @@ const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS, nodes: 4, readyM
 const client = new Redis(cluster.port, '127.0.0.1');
 const browser = await startBrowser();
 try {
+  const tokenFile = join(cluster.dataDir, 'cluster-token');
+  const backup = await cluster.talus(
+    'backup',
+    join(cluster.directory, 'backup'),
+    '--cluster-token-file',
+    tokenFile,
+  );
+  if (backup.code !== 0) throw new Error(`the backup failed: ${backup.stderr}`);
   await client.config('SET', 'slowlog-log-slower-than', '15000');
   let requests = 0;
   const load = setInterval(() => {
