@@ -119,7 +119,11 @@ export class LeaderBalancer {
     return this.nodeRegistry.nodesWithReplica(group.groupId).filter((nodeId) => {
       const replica = this.nodeRegistry.replicaOf(nodeId, group.groupId);
       const follows = replica?.role === 'follower' && replica.term === leader.report.term;
-      const isCaughtUp = follows && replica.lastIndex + LAG_ENTRIES_MAX >= leader.report.lastIndex;
+      // A new leader serves nothing until it has applied its log, which is slow with a cold cache.
+      const isCaughtUp =
+        follows &&
+        replica.lastIndex + LAG_ENTRIES_MAX >= leader.report.lastIndex &&
+        replica.appliedIndex + LAG_ENTRIES_MAX >= leader.report.appliedIndex;
       return isCaughtUp && this.nodeRegistry.upForMs(nodeId) >= STABLE_AFTER_MS;
     });
   }
