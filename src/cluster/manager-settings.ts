@@ -54,7 +54,7 @@ function repairSettings({ replaceAfterSeconds }: ManagerDefaults) {
       .default(replaceAfterSeconds)
       .meta({ unit: 'seconds' })
       .describe(
-        "Rebuild a node's replicas on other nodes after it has been down for this many seconds. 0 disables automatic replacement.",
+        "Rebuild a node's replicas elsewhere after it has been down this long, unless another machine is down too. 0 disables automatic replacement.",
       ),
   };
 }

@@ -74,11 +74,7 @@ function storageMetrics(metric: AddMetric, node: Node): void {
   );
   metric('binlog_bytes', 'Size of the binlog in bytes', () => node.binlog.sizeBytes);
   const binlog = (): Node['binlog']['stats'] => node.binlog.stats;
-  metric(
-    'binlog_batches_total',
-    'Number of batches written to the binlog, each with one write and one sync',
-    () => binlog().batches,
-  );
+  metric('binlog_batches_total', 'Number of batches written to the binlog', () => binlog().batches);
   metric(
     'binlog_records_total',
     'Number of records of all kinds written to the binlog',
@@ -106,7 +102,7 @@ function engineMetrics(metric: AddMetric, node: Node): void {
     'Estimated bytes of flushed data, unused pages and dead values that await garbage collection',
     () => node.checkpointer.garbageBytes,
   );
-  metric('value_log_bytes', 'Size of the value log, which stores large values', () => stats().valueLogBytes);
+  metric('value_log_bytes', 'Size of the value log in bytes', () => stats().valueLogBytes);
   metric(
     'value_log_garbage_bytes',
     'Estimated bytes of overwritten and deleted values in the value log',

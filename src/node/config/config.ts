@@ -89,7 +89,7 @@ export const nodeConfigSchema = z.object({
     .max(64)
     .default('')
     .describe(
-      'Name of the physical host. Set it if several nodes share a host: two replicas of a slot are never placed on the same host.',
+      'Name of the physical host, if several nodes share it. New replicas of a slot go to different machines, and talus rebalance separates existing ones.',
     ),
   localNodes: z
     .int()
@@ -156,15 +156,13 @@ export const nodeConfigSchema = z.object({
   respTlsCertFile: z
     .string()
     .optional()
-    .describe(
-      'PEM certificate presented to Redis clients. Setting it enables TLS on both port and cluster-port.',
-    ),
+    .describe('PEM certificate presented to Redis clients. Setting it enables TLS on all client ports.'),
   respTlsKeyFile: z.string().optional().describe('PEM private key for resp-tls-cert-file.'),
   respTlsAuto: z
     .boolean()
     .default(false)
     .describe(
-      "Enables TLS on both port and cluster-port, with a certificate that the node issues from the cluster's CA and renews. Requires tls-ca-key-file, and is ignored if resp-tls-cert-file is set.",
+      "Enables TLS on all client ports, with a certificate that the node issues from the cluster's CA and renews. Requires tls-ca-key-file, and is ignored if resp-tls-cert-file is set.",
     ),
   respTlsNames: z
     .array(z.string().regex(TLS_NAME_PATTERN, 'a host name or an IP address'))
@@ -252,7 +250,7 @@ export const nodeConfigSchema = z.object({
     'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger. Small entries use about twice as much memory as is counted toward this limit.',
   ),
   logTailBytes: bytes(1024, 512 * MIB).describe(
-    'Maximum size of the applied log entries that are retained on disk for lagging followers and incremental backups, shared by all slots on the node. Entries are deleted sooner if no follower or backup needs them.',
+    'Maximum size of the applied log entries that are retained on disk for lagging followers, divided equally among the slots on the node. Entries are deleted sooner if no follower or backup needs them.',
   ),
   backupLogDays: z
     .int()
@@ -260,7 +258,7 @@ export const nodeConfigSchema = z.object({
     .default(8)
     .meta({ unit: 'days' })
     .describe(
-      'Number of days after a backup during which the node retains its log for the next incremental backup, up to log-tail-bytes and binlog-bytes-max.',
+      'Number of days after a backup during which the node retains its log for the next incremental backup, up to binlog-bytes-max, unless disk space is low.',
     ),
   snapshotLogBytesMax: bytes(0, 128 * MIB).describe(
     'Maximum size of the log entries that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split. Unless disk space is low, the size of the snapshot is added to this limit.',
@@ -285,10 +283,10 @@ export const nodeConfigSchema = z.object({
     .default(3600)
     .meta({ unit: 'seconds' })
     .describe(
-      'Interval between background consistency checks of a slot. The interval is 24 times as long for a slot that has had no writes since its last check.',
+      'Minimum interval between background consistency checks of a slot. It is 24 times as long if there were no writes since the last check.',
     ),
   binlogBytesMax: bytes(MIB, 1024 * MIB).describe(
-    'Binlog size above which the node forces checkpoints and rewrites retained entries in order to delete old segments. Below this size, a segment is deleted only when none of its entries are needed. This is a threshold, not a hard limit.',
+    'Binlog size above which the node forces checkpoints and rewrites retained entries to delete old segments. Below this size, a segment is deleted only when none of its entries are needed. This is a threshold, not a hard limit.',
   ),
   segmentBytes: bytes(64 * 1024, 64 * MIB).describe('Size of each binlog segment file.'),
   freeBytesMin: bytes(0, 256 * MIB).describe(
@@ -300,7 +298,7 @@ export const nodeConfigSchema = z.object({
     .max(100)
     .default(100)
     .describe(
-      "Percentage of the container's or host's memory that this node may use. If the resulting amount is less than about 4 GiB, the defaults of pool-bytes and the other memory limits are reduced to fit.",
+      "Percentage of the container's or host's memory that this node may use. Below about 4 GiB, the defaults of pool-bytes and the other memory limits are reduced to fit.",
     ),
   poolBytes: bytes(MIB, 1024 * MIB).describe(
     'Size of the buffer pool, which caches records, pages and key names and is shared by all slots on the node. CONFIG SET can lower it, but cannot raise it above its value at startup.',
