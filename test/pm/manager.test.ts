@@ -368,6 +368,24 @@ test('leaders on one node are balanced only after they have been stable for a wh
   assert.equal(nodes[1]!.orders.length + nodes[2]!.orders.length, 0);
 });
 
+test('no leader moves to a replica that has stored the log, but is far behind in applying it', async () => {
+  const harness = new PmHarness();
+  const pm = await harness.pm();
+  const nodes = await threeNodes(harness, pm);
+  for (let second = 0; second < 14; second++) {
+    for (const node of nodes) {
+      const report = node.reportOf(() => 1);
+      const indexes = { lastIndex: 9000, commitIndex: 9000, appliedIndex: node.nodeId === 2 ? 5 : 9000 };
+      pm.manager.report({
+        ...report,
+        replicas: report.replicas.map((replica) => ({ ...replica, ...indexes })),
+      });
+    }
+    await harness.clock.pass(1000);
+  }
+  assert.deepEqual(new Set(nodes[0]!.orders.map(({ toNodeId }) => toNodeId)), new Set([3]));
+});
+
 test('a preferred leader is the first initial voter, and regains its groups from other leaders', async () => {
   const harness = new PmHarness();
   const pm = await harness.pm('pm-1:9300', 3, 'b');
