@@ -54,20 +54,25 @@ export class TableDrops implements Planner {
   private async waitForLeaders(name: string, marked: State): Promise<void> {
     const { env, nodeRegistry } = this;
     const { tableId } = findTable(marked, name)!;
-    const progressOf = ({ groupId }: GroupInfo): 'resolved' | 'unresolved' | 'unknown' => {
+    // A slot that loses its leader keeps its last known progress. One that never has a leader has no entry.
+    const isResolved = new Map<number, boolean>();
+    const progressOf = ({ groupId }: GroupInfo): boolean | undefined => {
       const leader = nodeRegistry.leaderOf(groupId);
       const report = leader && nodeRegistry.reportOf(leader.nodeId);
-      if (report === undefined || report.epoch < marked.cluster.epoch) return 'unknown';
-      return report.unresolvedTableIds?.includes(tableId) ? 'unresolved' : 'resolved';
+      if (report !== undefined)
+        isResolved.set(
+          groupId,
+          report.epoch >= marked.cluster.epoch && !report.unresolvedTableIds?.includes(tableId),
+        );
+      return isResolved.get(groupId);
     };
     const slots = () => findTable(this.catalog.state ?? marked, name)?.groups.map(progressOf) ?? [];
     const deadlineMs = env.monotonicMs() + WAIT_MS;
-    while (env.monotonicMs() < deadlineMs && slots().some((progress) => progress !== 'resolved'))
-      await pause(env, POLL_MS);
-    if (slots().includes('unresolved'))
+    while (env.monotonicMs() < deadlineMs && !slots().every(Boolean)) await pause(env, POLL_MS);
+    if (slots().includes(false))
       throw new PmError(
         'UNAVAILABLE',
-        `table ${JSON.stringify(name)} was not dropped, because it has unfinished transactions with other tables; retry when all slots are available`,
+        `table ${JSON.stringify(name)} was not dropped, because it may have unfinished transactions with other tables; retry when all slots are available`,
       );
   }
 }

@@ -386,6 +386,26 @@ test('no leader moves to a replica that has stored the log, but is far behind in
   assert.deepEqual(new Set(nodes[0]!.orders.map(({ toNodeId }) => toNodeId)), new Set([3]));
 });
 
+for (const fault of ['has not reported', 'was lost with unfinished transactions'])
+  test(`a table is not dropped if its leader ${fault}`, async () => {
+    const harness = new PmHarness();
+    const pm = await harness.pm();
+    const node = (await threeNodes(harness, pm))[0]!;
+    await harness.clock.settle(pm.manager.createTable({ name: 'orders', mode: 'quorum' }));
+    const stale = node.reportOf(() => 1);
+    pm.manager.report(stale);
+    const dropped = pm.manager.tableDrops.whenResolved('orders', () => pm.manager.dropTable('orders'));
+    const rejected = assert.rejects(dropped, /unfinished transactions/);
+    const unresolvedTableIds = node.topology.tables.map(({ tableId }) => tableId);
+    for (let second = 0; second < 6; second++) {
+      await harness.clock.pass(1000);
+      if (fault === 'has not reported') pm.manager.report(stale);
+      else if (second < 3) pm.manager.report({ ...node.reportOf(() => 1), unresolvedTableIds });
+      else pm.manager.closeSession(node);
+    }
+    await rejected;
+  });
+
 test('a preferred leader is the first initial voter, and regains its groups from other leaders', async () => {
   const harness = new PmHarness();
   const pm = await harness.pm('pm-1:9300', 3, 'b');
