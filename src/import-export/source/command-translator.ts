@@ -60,12 +60,10 @@ export class CommandTranslator {
     this.isInTransaction = false;
   }
 
-  /**
-   * Returns true if the command was caused by a client of the source, and not by the replication protocol
-   * itself.
-   */
+  /** Returns true if the command changes data. Messages do not, and Sentinel publishes one every two seconds. */
   isClientWrite(argv: Argv): boolean {
-    return !['ping', 'replconf', 'select'].includes(commandName(argv));
+    const name = commandName(argv);
+    return !IGNORED.has(name) && name !== 'select';
   }
 
   *translate(argv: Argv): Generator<ImportAction> {
