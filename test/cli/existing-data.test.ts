@@ -61,6 +61,7 @@ test('a new node is rejected in a directory with any kind of Talus data', async 
     [{ 'metadata/CURRENT': '' }, /already contains Talus data/],
     [{ 'node/identity.json': '' }, /already contains Talus data/],
     [{ 'runs/1.json': '', 'packs/1': '' }, /contains a backup/],
+    [{ 'catalog/1': '', 'packs/1': '' }, /contains a backup/],
   ] as const) {
     const directory = await directoryWith(context, files);
     assert.throws(() => rejectExistingData(directory), message);

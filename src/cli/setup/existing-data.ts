@@ -28,7 +28,8 @@ export function rejectExistingData(directory: string): void {
     throw new Error(
       `data-dir ${directory} contains a restored cluster: run \`talus init\` on it and then join the other nodes, or ${remedy}`,
     );
-  if (existsSync(join(directory, 'runs')) && existsSync(join(directory, 'packs')))
+  const has = (name: string): boolean => existsSync(join(directory, name));
+  if (has('packs') && (has('catalog') || has('runs')))
     throw new Error(
       `data-dir ${directory} contains a backup: restore it with \`talus restore\`, or ${remedy}`,
     );
