@@ -488,6 +488,7 @@ class NodeProcess {
     const server = new RespServer({
       host: config.host,
       port,
+      siblings: this.servers,
       get maxClients() {
         return settings.maxClients;
       },

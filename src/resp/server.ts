@@ -12,6 +12,7 @@ import net from 'node:net';
 import tls from 'node:tls';
 import type { Env } from '../runtime/env.js';
 import { clientDescriptorMax } from '../runtime/open-files.js';
+import { sumOf } from '../util/lists.js';
 import type { ClientMemory } from './client-memory.js';
 import { Connection, type RequestHandler } from './connection.js';
 import { FairScheduler } from './fair-scheduler.js';
@@ -25,6 +26,8 @@ export interface RespServerOptions {
   /** 0 selects any free port, which `RespServer.port` then returns. */
   readonly port: number;
   readonly maxClients: number;
+  /** The servers of all client ports, whose connections count toward the same `maxClients`. */
+  readonly siblings?: readonly RespServer[];
   readonly limits: ConnectionLimits;
   readonly memory: ClientMemory;
   /**
@@ -227,7 +230,10 @@ export class RespServer {
   private admit(socket: net.Socket): boolean {
     socket.on('error', ignore);
     const isReserved = descriptorOf(socket) > this.descriptorMax;
-    if (isReserved || this.sockets.size >= this.options.maxClients) {
+    const others = sumOf(this.options.siblings ?? [], (server) =>
+      server === this ? 0 : server.sockets.size,
+    );
+    if (isReserved || this.sockets.size + others >= this.options.maxClients) {
       this.rejected += 1;
       if (this.options.tls === undefined) this.reject(socket);
       if (this.options.tls !== undefined || isReserved) socket.destroy();

@@ -1,4 +1,4 @@
-/** A node whose limit on open files is lower than `max-clients`. */
+/** The limits on a node's connections: `max-clients`, and a lower limit on open files. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -36,4 +36,16 @@ test('clients cannot take the file descriptors that a node needs for its storage
     for (const socket of sockets) socket.destroy();
     client.close();
   }
+});
+
+test('all client ports count toward max-clients together', async (t) => {
+  const cluster = await clusterForTest(t, { nodes: 1 });
+  const client = await cluster.connect();
+  await client.query('CONFIG', 'SET', 'maxclients', '1');
+  const socket = connect(Number(cluster.clusterAddresses[0]!.split(':')[1]), '127.0.0.1');
+  socket.write('PING\r\n');
+  const reply = String(await once(socket, 'data'));
+  socket.destroy();
+  client.close();
+  assert.match(reply, /max number of clients reached/);
 });

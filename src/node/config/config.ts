@@ -190,7 +190,7 @@ export const nodeConfigSchema = z.object({
     .max(100_000)
     .default(10_000)
     .describe(
-      'Maximum number of concurrent client connections, on port and cluster-port combined. Can be changed with CONFIG SET.',
+      'Maximum number of concurrent client connections, on all client ports combined. Can be changed with CONFIG SET.',
     ),
   electionTimeoutMs: ms(100, 1000).describe(
     'Raft election timeout. A follower starts an election if it does not hear from the leader within a randomized timeout of one to two times this value.',
