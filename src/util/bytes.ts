@@ -16,7 +16,7 @@ export class FormatError extends Error {
  * V8 represents the result of a computation with large numbers as a double, regardless of its value. Examples
  * are a counter assembled from two halves, and an id decoded from protobuf. Storing a double in a field that
  * has only held Smis changes the layout of all objects of that shape, and deoptimizes the code that uses
- * them. A single such index can deoptimize most of the program (docs/reference/performance.md).
+ * them. A single such index can deoptimize most of the program.
  */
 export function toSmi(value: number): number {
   const integer = value | 0;

@@ -5,8 +5,7 @@
  * V8 allocates a new backing table whenever a map's table fills up, counting deleted entries, and links the
  * old table to the new one for the sake of live iterators. A minor GC treats every reference from the old
  * generation as live, even from a dead object. Once one backing table is promoted, every later table is
- * therefore promoted too, along with the entries it held, and only a full GC frees them
- * (docs/reference/performance.md).
+ * therefore promoted too, along with the entries it held, and only a full GC frees them.
  *
  * This class breaks the chain by switching to a fresh `Map` before the current backing table fills up.
  */

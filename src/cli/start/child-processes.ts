@@ -28,7 +28,7 @@ const MALLOC_ARENA_MAX = '10';
 
 /**
  * Allocates large values from 2 MiB huge pages where Linux provides them. Every page costs a page fault, and
- * a 60 MB value is copied many times while it is processed (docs/reference/performance.md).
+ * a 60 MB value is copied many times while it is processed.
  */
 const HUGE_PAGES = 'glibc.malloc.hugetlb=1';
 /** Without fixed thresholds, glibc raises them until each arena keeps up to 64 MiB, such as the memory of flushed memtables. */
@@ -43,7 +43,7 @@ const DISK_WORKERS_MIN = 4;
 
 /**
  * Returns the number of libuv threads per process. More threads would slow down the event loop, which waits
- * for the threads that it has just woken (docs/reference/performance.md).
+ * for the threads that it has just woken.
  */
 export function diskWorkers(processCount: number, total = DISK_WORKERS): number {
   return Math.max(DISK_WORKERS_MIN, Math.floor(total / processCount));
@@ -55,7 +55,7 @@ const V8_WORKERS_MAX = 4;
 /**
  * Returns the number of V8 worker threads for each of the processes that share `cores`. These threads mark
  * and sweep the heap for about 100 ms every few seconds, and four of them take two cores away from the event
- * loops during that time (docs/reference/performance.md).
+ * loops during that time.
  */
 export function v8Workers(cores: number, processCount: number): number {
   return Math.max(1, Math.min(Math.floor(cores / processCount), V8_WORKERS_MAX));

@@ -37,7 +37,7 @@ const FILTER_OPTIONS_LEVEL = 7;
  */
 const PAGE_BYTES = 1_048_576;
 const NOT_RANGE_PARTITIONED =
-  'ERR keys of this table lie in the order of their hashes: TALUS.RANGE reads tables that were made by range';
+  'ERR TALUS.RANGE requires a range-partitioned table; this table stores keys in the order of their hashes';
 
 export interface RangeOptions {
   readonly count: number;

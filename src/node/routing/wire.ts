@@ -256,7 +256,7 @@ function decodeWriteId(input: ByteReader, requestId: number): WriteId {
 
 /**
  * A mutable request that is filled in place. Spreading it into a new object would cost over a microsecond
- * more (docs/reference/performance.md).
+ * more.
  */
 type MutableExecuteRequest = { -readonly [Name in keyof ExecuteRequest]: ExecuteRequest[Name] };
 
