@@ -116,13 +116,14 @@ export class RunningQueue implements RunningApplication {
 
   check(context: TestContext): void {
     context.diagnostic(`${this.jobs} jobs, ${this.done.length} runs`);
-    for (const { code, stderrTail } of this.producers)
-      assert.equal(code, 0, `the producer failed or is still running: ${stderrTail}`);
+
     for (const { code, lines, stderrTail } of this.workers) {
       assert.equal(code, undefined, `a worker exited: ${stderrTail}`);
       const errors = [...lines, ...stderrTail.split('\n')].filter((line) => FAILOVER_ERROR.test(line));
       assert.deepEqual(errors, []);
     }
+    for (const { code, stderrTail } of this.producers)
+      assert.equal(code, 0, `the producer failed or is still running: ${stderrTail}`);
     this.checkJobs();
   }
 

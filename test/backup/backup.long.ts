@@ -1,8 +1,3 @@
-/**
- * Backs up to S3 continuously during a minute of 5,000 writes per second that include cross-slot
- * transactions. Then kills every process and restores the backup.
- */
-import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,11 +5,14 @@ import { spawnTalus } from '../../testkit/admin.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { signal } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { eventually } from '../../testkit/wait.js';
 import { Bank, checkBank, withRestoredCluster } from './bank.js';
 import { startS3 } from './s3-server.js';
 
 const WRITES_PER_SECOND = 5000;
 const LOAD_MS = 60_000;
+/** On a slow machine, the load lasts until it has reached this. */
+const WRITES_MIN = 150_000;
 const MOMENTS = 3;
 const BACKUP_URL = 's3://kept/cluster';
 
@@ -29,7 +27,8 @@ test('any point in time of a minute under load can be restored after all nodes a
   );
   const args = ['--pm', cluster.pmAddress, '--cluster-token-file', token, '--every', '3'];
   const backups = spawnTalus('backup', BACKUP_URL, ...args);
-  const startedMs = performance.now();
+  await backups.waitFor(/backup completed/);
+  const [startedMs, writesBefore] = [performance.now(), bank.writes];
   const moments: { readonly atMs: number; readonly acknowledged: readonly number[] }[] = [];
   for (let at = 0; at < MOMENTS; at++) {
     await sleep(LOAD_MS / (MOMENTS + 1));
@@ -38,7 +37,8 @@ test('any point in time of a minute under load can be restored after all nodes a
     moments.push({ atMs: Date.now(), acknowledged });
   }
   await sleep(LOAD_MS / (MOMENTS + 1));
-  const perSecond = (bank.writes * 1000) / (performance.now() - startedMs);
+  await eventually('the load is complete', () => bank.writes >= WRITES_MIN, 10 * LOAD_MS);
+  const perSecond = ((bank.writes - writesBefore) * 1000) / (performance.now() - startedMs);
   context.diagnostic(`${Math.round(perSecond)} writes/s`);
   backups.signal('SIGINT');
   await backups.done;
@@ -54,5 +54,4 @@ test('any point in time of a minute under load can be restored after all nodes a
   await withRestoredCluster(BACKUP_URL, join(directory, 'newest'), [], (client) =>
     checkBank(client, moments.at(-1)!.acknowledged),
   );
-  assert.ok(perSecond > WRITES_PER_SECOND / 2, 'the load reached at least half of its target rate');
 });
