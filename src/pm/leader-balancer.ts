@@ -43,6 +43,7 @@ const IDLE_DELAY_MS_PER_SLOT = 0.5;
 const TRANSFERS_PER_ROUND = 32;
 const TRANSFERS_PER_ROUND_FRACTION = 0.01;
 const LAG_ENTRIES_MAX = 1000;
+const UNAPPLIED_ENTRIES_MAX = 64;
 
 export class LeaderBalancer {
   private nextPlanMs = Number.NEGATIVE_INFINITY;
@@ -123,7 +124,7 @@ export class LeaderBalancer {
       const isCaughtUp =
         follows &&
         replica.lastIndex + LAG_ENTRIES_MAX >= leader.report.lastIndex &&
-        replica.appliedIndex + LAG_ENTRIES_MAX >= leader.report.appliedIndex;
+        replica.appliedIndex + UNAPPLIED_ENTRIES_MAX >= replica.commitIndex;
       return isCaughtUp && this.nodeRegistry.upForMs(nodeId) >= STABLE_AFTER_MS;
     });
   }

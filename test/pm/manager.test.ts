@@ -375,7 +375,7 @@ test('no leader moves to a replica that has stored the log, but is far behind in
   for (let second = 0; second < 14; second++) {
     for (const node of nodes) {
       const report = node.reportOf(() => 1);
-      const indexes = { lastIndex: 9000, commitIndex: 9000, appliedIndex: node.nodeId === 2 ? 5 : 9000 };
+      const indexes = { lastIndex: 9000, commitIndex: 9000, appliedIndex: node.nodeId === 2 ? 8800 : 9000 };
       pm.manager.report({
         ...report,
         replicas: report.replicas.map((replica) => ({ ...replica, ...indexes })),

@@ -1,6 +1,6 @@
 /** Tests the buffer pool's miss path: the key filter, the admission policy, batched loads and inline reads. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { nameOfRecordKey } from '../../src/slot/model/key-encoding.js';
 import { inlineReadMicrosFor } from '../../src/slot/state/pool/inline-reads.js';
 import { GroupHarness } from './group-harness.js';
@@ -78,6 +78,26 @@ test('concurrent misses share engine reads, and each key is read once', async ()
   await group.settle();
   assert.deepEqual(group.replies.toSorted(), names.map((name) => `get ${name} -> ${name}@never`).sort());
   assert.deepEqual(harness.engineReads.slice(before), [32, 8]);
+});
+
+test('a backlog of small entries on uncached keys shares its engine reads', async () => {
+  const harness = await PoolHarness.create();
+  const cold = await harness.insertCold(100);
+  const { group, member } = harness;
+  const stall = mock.method(member.slot, 'mustWaitToApply', () => true);
+  for (const name of cold) {
+    group.submit(member, 'write', `set ${name} ${name}`, { session: name });
+    await group.clock.pass(1);
+  }
+  assert.equal(member.slot.status.commitIndex - member.slot.applier.index, cold.length);
+  const before = harness.engineReads.length;
+  stall.mock.restore();
+  member.slot.wake();
+  await group.settle();
+  assert.equal(group.replies.splice(0).length, cold.length);
+  const reads = harness.engineReads.slice(before);
+  assert.ok(reads.length <= cold.length / 10, `${reads}`);
+  await harness.readInGroups(cold, 100);
 });
 
 test('a transaction that reads 300 uncached keys causes one page fault, and counts each hit once', async () => {

@@ -31,6 +31,7 @@ import type { StateMachine } from '../model/state-machine.js';
 import type { Loader } from '../state/pool/loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { EntryExecution, type ExecutionHooks } from './entry-execution.js';
+import { LookAhead } from './look-ahead.js';
 import { TermHistory } from './term-history.js';
 
 /** The members of `Slot` that the applier uses. */
@@ -118,6 +119,7 @@ export class Applier<R> {
   private current: { readonly entry: BinlogEntry; readonly execution: EntryExecution<R> } | undefined;
   /** True while a load from the engine or the binlog is in progress. */
   private loading = false;
+  private readonly lookAhead: LookAhead<R>;
 
   constructor(
     applied: LogPosition,
@@ -131,6 +133,7 @@ export class Applier<R> {
     this.settledIndex = applied.index;
     this.settledTerm = applied.term;
     this.startPosition = applied;
+    this.lookAhead = new LookAhead(state, stateMachine, loader);
     this.terms = new TermHistory(applied.index, applied.term);
   }
 
@@ -221,6 +224,7 @@ export class Applier<R> {
    * be replaced.
    */
   abortExecution(): void {
+    this.lookAhead.release();
     if (this.current !== undefined) this.loader.release(this.current.execution);
     this.current = undefined;
   }
@@ -326,6 +330,8 @@ export class Applier<R> {
       }
       this.onLoaded();
     });
+    if (needs[0]!.kind === 'record')
+      this.lookAhead.start(entry.index, this.isCatchingUp ? this.replayed : this.committed);
     return false;
   }
 
@@ -368,6 +374,7 @@ export class Applier<R> {
     invariant(index === this.index + 1, 'entry applied out of order', { at: this.index, got: index });
     const execution = this.current?.execution;
     if (execution !== undefined) this.loader.release(execution);
+    this.lookAhead.onApplied(index);
     this.current = undefined;
     // Writes that were waiting for an entry of the leader's own term can now be proposed.
     if (term !== this.term) this.deps.wake();

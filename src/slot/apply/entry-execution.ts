@@ -280,16 +280,7 @@ export class EntryExecution<R> {
   private prefetchKeys(loader: RecordFinder | undefined): void {
     this.phase = 'due';
     if (this.state.isFullyCached) return;
-    const { stateMachine } = this;
-    const keys: Buffer[] = [];
-    const overwrittenKeys: Buffer[] = [];
-    for (const body of this.entry.bodies) {
-      if (body.kind === 'step')
-        pushAll(body.command.kind === 'evict' ? overwrittenKeys : keys, keysOfBody(body, stateMachine));
-      else
-        for (const argv of body.commands)
-          pushAll(stateMachine.isBlind?.(argv) ? overwrittenKeys : keys, stateMachine.keys(argv));
-    }
+    const { keys, overwrittenKeys } = keysOfEntry(this.entry, this.stateMachine);
     const needs =
       loader === undefined
         ? uncachedRecords(this.state, keys.concat(overwrittenKeys))
@@ -535,6 +526,23 @@ export function runAtomic<R>(
     if (failed) rollBack();
     return reply;
   });
+}
+
+/** Returns the declared keys. The entry does not need the old values of `overwrittenKeys`. */
+export function keysOfEntry<R>(
+  entry: CommandEntry,
+  stateMachine: StateMachine<R>,
+): Record<'keys' | 'overwrittenKeys', readonly Buffer[]> {
+  const keys: Buffer[] = [];
+  const overwrittenKeys: Buffer[] = [];
+  for (const body of entry.bodies) {
+    if (body.kind === 'step')
+      pushAll(body.command.kind === 'evict' ? overwrittenKeys : keys, keysOfBody(body, stateMachine));
+    else
+      for (const argv of body.commands)
+        pushAll(stateMachine.isBlind?.(argv) ? overwrittenKeys : keys, stateMachine.keys(argv));
+  }
+  return { keys, overwrittenKeys };
 }
 
 function expiringRecord({ name }: ExpiryEntry): PageNeed {
