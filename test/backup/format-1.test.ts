@@ -1,7 +1,7 @@
 /** Tests how the manifests of earlier releases are selected and pruned. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { type Manifest, pruneManifests } from '../../src/backup/catalog/format-1.js';
+import { type Manifest, pruneManifests, toCatalog } from '../../src/backup/catalog/format-1.js';
 import { backupName } from '../../src/backup/catalog/records.js';
 import { DirectoryStore } from '../../src/backup/directory-store.js';
 import { Inventory } from '../../src/backup/restore/inventory.js';
@@ -84,4 +84,25 @@ test('the most recently written backup is the latest, even if the clock was set 
     await addBackup(store, at, { through, usableFrom: 7_200_005, named: 7_200_000 + at });
     assert.equal(await selected(store), at);
   }
+});
+
+test('tables stay protected if an old process backed up an upgraded cluster', () => {
+  const tables = [
+    {
+      tableId: 0,
+      name: 'default',
+      slots: 0,
+      replicas: 1,
+      mode: 'quorum' as const,
+      groups: [],
+      passwordHash: 'hash',
+    },
+  ];
+  const sharingAt = (featureLevel: number) => {
+    const topology = { clusterId: 'one', epoch: 1, nodes: [], tables, featureLevel };
+    const catalog = toCatalog({ format: 1, throughMs: START_MS, topology, slots: [] }, 1);
+    return [catalog.sharedPassword?.passwordHash, catalog.tables['0.0']!.settings.sharesPassword];
+  };
+  assert.deepEqual(sharingAt(7), [undefined, undefined]);
+  assert.deepEqual(sharingAt(8), ['hash', true]);
 });

@@ -2,7 +2,10 @@
  * Reads and prunes the backups of releases up to 0.2. Each is one manifest, `runs/<time>.json`, which describes one
  * layout of slots and refers to everything that a restore needs. It is converted to a catalog with one restore point.
  */
-import type { TableInfo, Topology } from '../../cluster/topology.js';
+
+import { SHARED_PASSWORD_LEVEL } from '../../cluster/features.js';
+import { hashesOf } from '../../cluster/table-passwords.js';
+import { DEFAULT_TABLE_ID, type TableInfo, type Topology } from '../../cluster/topology.js';
 import { intervalOf } from '../../slot/model/table-layout.js';
 import { decodeMeta } from '../../slot/state/record-codec.js';
 import { maxOf } from '../../util/lists.js';
@@ -88,8 +91,12 @@ export function toCatalog({ topology, slots, throughMs }: Manifest, record: numb
     0,
   );
   const [fromMs, toMs] = [Math.min(usableFromMs, throughMs), Math.max(usableFromMs, throughMs)];
+  // An old backup process does not record whether an upgraded cluster shares its password, so assume that it does.
+  const mayShare = (topology.featureLevel ?? 0) >= SHARED_PASSWORD_LEVEL;
   for (const info of tables) {
-    const table = emptyTable(0, info, fromMs);
+    const isShared = mayShare && info.tableId === DEFAULT_TABLE_ID;
+    if (isShared) catalog.sharedPassword = hashesOf(info);
+    const table = emptyTable(0, isShared ? { ...info, sharesPassword: true } : info, fromMs);
     table.periods = [{ fromMs, toMs, firstRecord: record, lastRecord: record }];
     for (const [at, { groupId }] of info.groups.entries())
       table.groups[groupId] = toGroup(info, at, slotsById.get(groupId)!);
