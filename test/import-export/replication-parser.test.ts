@@ -228,7 +228,8 @@ test('field expiries are deferred like key expiries, in any argument position', 
 test("Sentinel's messages do not keep a source from being idle", () => {
   const isWrite = (line: string) =>
     new CommandTranslator(String).isClientWrite(line.split(' ').map((word) => Buffer.from(word)));
-  assert.deepEqual(['SELECT 0', 'PUBLISH __sentinel__:hello x', 'PING', 'SET k v'].filter(isWrite), [
-    'SET k v',
-  ]);
+  assert.deepEqual(
+    ['SELECT 0', 'MULTI', 'PUBLISH __sentinel__:hello x', 'EXEC', 'PING', 'SET k v'].filter(isWrite),
+    ['SET k v'],
+  );
 });

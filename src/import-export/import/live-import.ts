@@ -176,7 +176,7 @@ async function summarize({ replicator, monitor }: MasterImport): Promise<string>
   const remainingBytes = newest === undefined ? 0 : newest - receivedOffset;
   const note =
     remainingBytes > KEEP_ALIVE_BYTES
-      ? `; ${remainingBytes} bytes written to the source after that offset were not imported`
+      ? `; ${remainingBytes} bytes written to the source after that offset were not imported (this counts Pub/Sub messages too)`
       : '';
   const { keysSkipped, commandsSkipped } = replicator.loader;
   const skipped =

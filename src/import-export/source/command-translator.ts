@@ -63,7 +63,7 @@ export class CommandTranslator {
   /** Returns true if the command changes data. Messages do not, and Sentinel publishes one every two seconds. */
   isClientWrite(argv: Argv): boolean {
     const name = commandName(argv);
-    return !IGNORED.has(name) && name !== 'select';
+    return !IGNORED.has(name) && !['select', 'multi', 'exec'].includes(name);
   }
 
   *translate(argv: Argv): Generator<ImportAction> {
