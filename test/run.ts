@@ -57,9 +57,10 @@ if (!options.summary) {
   await runAll(others, concurrency);
   await runAll(sensitive, Math.min(concurrency, TIMING_SENSITIVE_CONCURRENCY));
 }
-const { text, isSuccess } = results.summarize(jobs.map(({ name }) => name));
+const { text, isSuccess, hasSkips } = results.summarize(jobs.map(({ name }) => name));
 process.stdout.write(text);
-process.exitCode = isSuccess ? 0 : 1;
+if (!isSuccess) process.exitCode = 1;
+else if (options.release && hasSkips) process.exitCode = 2;
 
 function selectFiles(args: readonly string[]): string[] {
   const names = listFiles(suite);

@@ -41,7 +41,11 @@ export class Results {
   }
 
   /** Counts the outcomes, and lists whatever did not pass. Skipped tests are grouped by their reason. */
-  summarize(names: readonly string[]): { readonly text: string; readonly isSuccess: boolean } {
+  summarize(names: readonly string[]): {
+    readonly text: string;
+    readonly isSuccess: boolean;
+    readonly hasSkips: boolean;
+  } {
     const files = { passed: 0, failed: 0, skipped: 0, 'not run': 0 };
     const tests = { passed: 0, failed: 0, skipped: 0 };
     const commits: Record<string, number> = {};
@@ -67,6 +71,7 @@ export class Results {
     return {
       text: counts + [...sections.values()].sort().join(''),
       isSuccess: files.failed + files['not run'] === 0,
+      hasSkips: tests.skipped > 0,
     };
   }
 

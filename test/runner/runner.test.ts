@@ -25,7 +25,8 @@ async function runSource(context: TestContext, source: string, timeoutMs = 120_0
 
 test('the summary ends with the skipped tests and their reasons', async (context) => {
   const source = `test('a', () => {}); test('b', { skip: 'needs x' }); test('c', (t) => t.skip('needs x'));`;
-  const { text, isSuccess, results } = await runSource(context, source);
+  const { text, isSuccess, hasSkips, results } = await runSource(context, source);
+  assert.ok(hasSkips);
   assert.match(text, /Tests: 1 passed, 0 failed, 2 skipped\n\nSkipped: needs x\n {2}sample \(2\)\n$/);
   assert.ok(isSuccess);
   assert.ok(!results.isComplete('sample'), 'a resumed run tries skipped tests again');
