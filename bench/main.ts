@@ -6,7 +6,6 @@ import { runIdle } from './availability/idle.js';
 import { runStability } from './availability/stability.js';
 import { runBackground } from './capacity/background.js';
 import { runBackup } from './capacity/backup.js';
-import { runBudget } from './capacity/budget.js';
 import { runCapacity } from './capacity/capacity.js';
 import { runEviction } from './capacity/eviction.js';
 import { runHitRate } from './capacity/hit-rate.js';
@@ -15,22 +14,19 @@ import { runMove } from './capacity/move.js';
 import { runRebalance } from './capacity/rebalance.js';
 import { runReclaim } from './capacity/reclaim.js';
 import { runScale } from './capacity/scale.js';
-import { runDashboard } from './clients/dashboard.js';
 import { runWaitingClients } from './clients/waiting-clients.js';
 import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
+import { runFigures } from './figures/figures.js';
 import { runProfile } from './profile/profile.js';
 import { EXIT, type Verdict } from './report.js';
-import { updateReadme } from './results.js';
 import { runLargeVectors } from './search/large-vectors.js';
 import { runSearch } from './search/text.js';
 import { runVectors } from './search/vectors.js';
 import { runSoak } from './soak/soak.js';
 import { runColdCommands } from './storage/cold-commands.js';
-import { runRanges } from './storage/ranges.js';
 import { runStorage } from './storage/runner.js';
 import { runBaselines } from './throughput/baselines.js';
-import { runLocalNodes } from './throughput/local-nodes.js';
-import { runReads } from './throughput/reads.js';
+import { runThroughput } from './throughput/published.js';
 import { runTargets } from './throughput/targets.js';
 
 type Benchmark = (args: readonly string[]) => Promise<Verdict>;
@@ -39,39 +35,31 @@ const suite =
   (name: SuiteName): Benchmark =>
   (args) =>
     runSuites([name], args);
-/** Loaded on demand, because the simulator instruments classes that other benchmarks measure. */
-const runSimulated: Benchmark = async (args) => (await import('./compare/simulated.js')).runSimulated(args);
-const AVAILABILITY = ['idle', 'failover', 'drops', 'stability', 'reads'];
+const AVAILABILITY = ['idle', 'failover', 'drops', 'stability'];
 
 const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description: string]>> = {
+  figures: [runFigures, 'measure the published figures, and write them into the manual and the README'],
+  throughput: [runThroughput, 'GET and SET on cached data, compared with Redis, Kvrocks and etcd'],
   baselines: [runBaselines, 'throughput and latency compared with Redis, etcd and others (the default)'],
   targets: [runTargets, 'throughput compared with fixed thresholds'],
-  'local-nodes': [runLocalNodes, 'CPU time per command with two nodes per machine compared with one'],
-  compare: [(args) => runSuites(ALL_SUITES, args), 'run the following six suites'],
+  compare: [(args) => runSuites(ALL_SUITES, args), 'run the following four suites'],
   commands: [suite('commands'), 'CPU time of each command on small and large values'],
-  apply: [suite('apply'), 'CPU time of applying writes to collections'],
   bulk: [suite('bulk'), 'bulk workloads and their effect on other clients'],
   patterns: [suite('patterns'), 'latency of common client patterns'],
-  modules: [suite('modules'), 'throughput of Bloom filters and JSON documents'],
   transactions: [suite('transactions'), 'throughput of transactions, scripts and BullMQ'],
-  simulated: [runSimulated, 'the same transactions in the simulator, in virtual time'],
   profile: [runProfile, 'CPU and allocation profile of each node'],
-  availability: [runAvailability, 'run the following five benchmarks with their defaults'],
+  availability: [runAvailability, 'run the following four benchmarks with their defaults'],
   idle: [runIdle, 'cost of 1,024 idle slots, and of a node failure among them'],
   failover: [runFailover, 'write downtime when a leader is killed'],
   drops: [runDrops, "write downtime when a leader's packets are silently dropped"],
   stability: [runStability, 'check that full load causes no elections'],
-  reads: [runReads, 'lease reads compared with read index reads'],
   blocked: [(args) => runWaitingClients('blocked', args), 'cost and wake-up time of 10,000 blocked clients'],
   subscribers: [(args) => runWaitingClients('subscribers', args), 'cost and latency of 10,000 subscribers'],
-  dashboard: [runDashboard, 'size of the dashboard, and its CPU cost for PM and the nodes'],
   background: [runBackground, 'the rate of the consistency check, and what background jobs cost clients'],
   vectors: [runVectors, 'recall and query rate of KNN search, compared with Redis vector sets'],
-  ranges: [runRanges, 'ascending keys in range-partitioned and hash-partitioned tables'],
   storage: [runStorage, 'data larger than memory, restarts, large collections and snapshots'],
   cold: [runColdCommands, 'CPU time of each command on large keys that are not in memory'],
   capacity: [runCapacity, 'one node with ten times more data than cache, compared with Kvrocks'],
-  budget: [runBudget, 'the CPU time that each obligation of a node adds to a minimal server'],
   scale: [runScale, 'throughput, memory and restart time of one node at 3 GB and at 30 GB'],
   reclaim: [runReclaim, 'disk space after deletes, expiry, a flush and overwrites'],
   eviction: [runEviction, 'size and hit rate of a table with a size limit, compared with Redis'],
@@ -86,13 +74,12 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   backup: [runBackup, 'back up 10 GB under writes, through a split, a kill and an outage of the store'],
   memory: [runMemory, 'peak memory of nodes with 512 MiB under all kinds of large requests'],
   soak: [runSoak, 'two hours of real clients through an upgrade, kills and a restore'],
-  'update-readme': [updateReadme, 'copy the tables in bench/out/ into bench/README.md'],
 };
 
 /** Earlier names, which are still accepted. */
 const ALIASES: Readonly<Record<string, string>> = {
   ...{ peers: 'baselines', lines: 'targets', everyday: 'bulk', idioms: 'patterns', units: 'transactions' },
-  ...{ rounds: 'simulated', goals: 'availability', quiet: 'stability', board: 'dashboard' },
+  ...{ goals: 'availability', quiet: 'stability', verify: 'background' },
 };
 
 async function runAvailability(args: readonly string[]): Promise<Verdict> {

@@ -24,9 +24,28 @@ export function ratioVerdict({ value, isUpperBound }: Ratio, min: number): Verdi
   return isUpperBound ? 'skipped' : 'pass';
 }
 
+/** Operations per second of Talus and of another system, from the same run. */
+export interface Headline {
+  readonly workload: string;
+  readonly peer: string;
+  readonly talusRate: number;
+  readonly peerRate: number;
+  /** True if the load generator may have limited the peer. */
+  readonly isPeerLimited?: boolean;
+}
+
+/** What a finished benchmark saves in `<name>.json`. */
+export interface Summary {
+  readonly headlines: readonly Headline[];
+  /** The failed checks that make the figures meaningless, such as error replies. A missed threshold is not one. */
+  readonly errors: readonly string[];
+}
+
 export class Report {
   readonly file: string;
   readonly checks: { readonly verdict: Verdict; readonly text: string }[] = [];
+  readonly headlines: Headline[] = [];
+  private readonly errors: string[] = [];
 
   constructor(readonly name: string) {
     const directory = process.env.BENCH_OUT ?? join(packageRoot(), '.out');
@@ -60,7 +79,8 @@ export class Report {
   }
 
   ratioAtMost(what: string, value: number, max: number): void {
-    this.check(`${what}: ${value.toFixed(2)}x, maximum ${max.toFixed(2)}x`, value <= max);
+    const text = `${what}: ${value.toFixed(2)}x, maximum ${max.toFixed(2)}x`;
+    this.checks.push({ verdict: value <= max ? 'pass' : 'fail', text });
   }
 
   atLeast(what: string, value: number, limit: number, unit: string): void {
@@ -71,14 +91,17 @@ export class Report {
   /** Records a check that has no numeric threshold. */
   check(what: string, hasPassed: boolean): void {
     this.checks.push({ verdict: hasPassed ? 'pass' : 'fail', text: what });
+    if (!hasPassed) this.errors.push(what);
   }
 
   skipped(reason: string): void {
     this.checks.push({ verdict: 'skipped', text: reason });
   }
 
-  /** Prints the checks and returns the overall verdict. */
+  /** Saves the summary, prints the checks and returns the overall verdict. */
   finish(): Verdict {
+    const summary: Summary = { headlines: this.headlines, errors: this.errors };
+    writeFileSync(this.file.replace(/txt$/, 'json'), JSON.stringify(summary));
     for (const { verdict, text } of this.checks) this.line(`${verdict.toUpperCase().padEnd(8)}${text}`);
     if (this.checks.some(({ verdict }) => verdict === 'fail')) return 'fail';
     return this.checks.every(({ verdict }) => verdict === 'pass') ? 'pass' : 'skipped';

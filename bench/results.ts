@@ -1,9 +1,9 @@
-/** Result files in `bench/out/` (or `$BENCH_OUT`), and the command that copies them into bench/README.md. */
+/** Result files in `bench/out/` (or `$BENCH_OUT`). */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { packageRoot } from '../src/rpc/grpc/package-root.js';
+import { packageRoot, packageVersion } from '../src/rpc/grpc/package-root.js';
 import { run } from '../testkit/child.js';
-import { machine, type Report, type Verdict } from './report.js';
+import { machine, type Report } from './report.js';
 
 export type Row = readonly (string | number)[];
 
@@ -28,7 +28,7 @@ function readTable(name: string): string | undefined {
   return existsSync(file) ? readFileSync(file, 'utf8') : undefined;
 }
 
-const formatRow = (cells: Row): string => `| ${cells.join(' | ')} |`;
+export const formatRow = (cells: Row): string => `| ${cells.join(' | ')} |`;
 
 /**
  * Starts a Markdown table and returns the function that adds a row. Every row is printed and saved
@@ -36,7 +36,7 @@ const formatRow = (cells: Row): string => `| ${cells.join(' | ')} |`;
  */
 export function startTable(report: Report, spec: TableSpec): (row: Row) => void {
   const { name, notes, columns, keepRows } = spec;
-  const source = `\`npm run bench -- ${process.argv.slice(2).join(' ')}\` on ${machine()}.`;
+  const source = `\`npm run bench -- ${process.argv.slice(2).join(' ')}\` with Talus ${packageVersion()} on ${machine()}.`;
   const header = [columns, columns.map(() => '---')].map(formatRow);
   const head = ['', ...notes.map((note) => `- ${note}`), '', ...header].join('\n');
   const earlier = keepRows ? (readTable(name)?.split(head)[1]?.match(/^\|.*/gm) ?? []) : [];
@@ -44,7 +44,7 @@ export function startTable(report: Report, spec: TableSpec): (row: Row) => void 
   report.line(head);
   return (row) => {
     report.line(formatRow(row));
-    rows.set(`${row[0]}`, formatRow(row));
+    rows.set(keepRows ? `${row[0]}` : `${rows.size}`, formatRow(row));
     writeFileSync(join(outDirectory(), `${name}.md`), [source, head, ...rows.values(), ''].join('\n'));
   };
 }
@@ -62,17 +62,4 @@ export async function saveRawResults(name: string, results: object): Promise<str
   const file = join(outDirectory(), `${name}-${at.replace(/[:.]/g, '-')}.json`);
   writeFileSync(file, `${JSON.stringify({ at, machine: machine(), versions, ...results }, undefined, 1)}\n`);
   return file;
-}
-
-/** Replaces each `<!-- results: NAME -->` block with `bench/out/NAME.md`, if that file exists. */
-export async function updateReadme(): Promise<Verdict> {
-  const page = join(packageRoot(), 'bench', 'README.md');
-  const blocks = /(<!-- results: (\S+) -->\n)([\s\S]*?)(?=<!-- end -->)/g;
-  const update = (_block: string, start: string, name: string, old: string): string => {
-    const table = readTable(name);
-    console.log(`${name}: ${table === undefined ? 'no new results' : 'updated'}`);
-    return start + (table ?? old);
-  };
-  writeFileSync(page, readFileSync(page, 'utf8').replace(blocks, update));
-  return 'pass';
 }

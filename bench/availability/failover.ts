@@ -12,6 +12,7 @@ import { signal } from '../../testkit/processes.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { parseArgs } from '../arguments.js';
 import { EXIT, quantile, Report, type Verdict } from '../report.js';
+import { startTable } from '../results.js';
 import { measureWriteGaps, SLOTS } from './write-gaps.js';
 
 const KILL_P50_MS_MAX = 500;
@@ -37,6 +38,15 @@ export async function runFailover(args: readonly string[]): Promise<Verdict> {
     heal: (node) => cluster.startAgain(`node-${node}`),
     hasRecovered: (node) => cluster.isReady(node),
   }).finally(() => cluster.stop());
+  const addRow = startTable(report, {
+    name: 'failover',
+    notes: [
+      `Three nodes, ${SLOTS} slots. The node with the most leaders is killed while clients write through the others.`,
+      'The gap of a kill is the longest time between two acknowledged writes to any of its slots.',
+    ],
+    columns: ['Kills', 'Median gap ms', 'Longest gap ms'],
+  });
+  addRow([gaps.length, quantile(gaps, 0.5).toFixed(0), quantile(gaps, 1).toFixed(0)]);
   report.below('write gap after a kill, p50', quantile(gaps, 0.5), KILL_P50_MS_MAX, 'ms');
   report.below('write gap after a kill, max', quantile(gaps, 1), KILL_MS_MAX, 'ms');
   return report.finish();

@@ -35,6 +35,13 @@ const TITLES: Readonly<Record<SystemName, string>> = {
   kvrocks: 'Kvrocks',
 };
 
+const SHAPE_TITLES: Readonly<Record<ShapeName, string>> = {
+  '1kb': '1 KB values',
+  '100b': '100-byte values',
+  hash: 'hashes',
+};
+const HEADLINE_PHASES = { load: 'Bulk load', read: 'Random reads', write: 'Random writes' } as const;
+
 const HASH_FIELDS = 10;
 const DATA_TO_POOL_RATIO = 10;
 /** The minimum throughput relative to Kvrocks. */
@@ -115,6 +122,7 @@ export async function runCapacity(args: readonly string[]): Promise<Verdict> {
     };
     await runRounds(report, comparison, starters, rounds);
     if (results.size > 0) await writeResults(report, comparison, rounds);
+    if (results.has('talus') && results.has('kvrocks')) addHeadlines(report, comparison);
     checkThresholds(report, comparison);
   }
   return report.finish();
@@ -234,6 +242,21 @@ async function writeResults(report: Report, comparison: Comparison, rounds: numb
     rounds: Object.fromEntries(results),
   });
   report.line(`\nraw results: ${file}\n`);
+}
+
+function addHeadlines(report: Report, comparison: Comparison): void {
+  for (const [phase, title] of Object.entries(HEADLINE_PHASES) as [Phase, string][]) {
+    if (phase !== 'load' && !comparison.plan.workloads.includes(phase)) continue;
+    const rateOf = (system: SystemName): number =>
+      median(comparison, system, (round) => round[phase]!.perSecond);
+    const workload = `${title} of ${SHAPE_TITLES[comparison.shape]}`;
+    report.headlines.push({
+      workload,
+      peer: TITLES.kvrocks,
+      talusRate: rateOf('talus'),
+      peerRate: rateOf('kvrocks'),
+    });
+  }
 }
 
 function checkThresholds(report: Report, comparison: Comparison): void {

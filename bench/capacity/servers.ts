@@ -2,7 +2,6 @@
 
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { ChildProcesses } from '../../src/cli/start/child-processes.js';
 import { TALUS } from '../../testkit/admin.js';
 import { run } from '../../testkit/child.js';
@@ -181,17 +180,6 @@ export function startKvrocks(cacheBytes: number): Promise<Server> {
     ...['--port', `${port}`, '--bind', host, '--dir', directory, '--log-dir', 'stdout'],
     ...['--workers', '2', '--rocksdb.write_options.sync', 'yes'],
     ...['--rocksdb.block_cache_size', `${Math.ceil(cacheBytes / 2 ** 20)}`],
-  ]);
-}
-
-export function startBudgetServer(stage: string, valueBytes: number): Promise<Server> {
-  const script = fileURLToPath(new URL('budget-server.js', import.meta.url));
-  return startProgram('node', /ready/, ({ port }, directory) => [
-    script,
-    stage,
-    directory,
-    `${port}`,
-    `${valueBytes}`,
   ]);
 }
 

@@ -7,17 +7,15 @@
 import { parseArgs } from '../arguments.js';
 import { EXIT, Report, type Verdict } from '../report.js';
 import { startTable } from '../results.js';
-import { apply } from './apply.js';
 import { bulk } from './bulk.js';
 import { commands } from './commands.js';
-import { modules } from './modules.js';
 import { patterns } from './patterns.js';
 import type { Case, Suite } from './suite.js';
 import { transactions } from './transactions.js';
 
 type Options = Readonly<Record<string, string | number | boolean>>;
 
-const SUITES = { commands, apply, bulk, patterns, modules, transactions };
+const SUITES = { commands, bulk, patterns, transactions };
 export type SuiteName = keyof typeof SUITES;
 export const ALL_SUITES = Object.keys(SUITES) as readonly SuiteName[];
 

@@ -36,11 +36,12 @@ export const transactions: Suite<
     const redis = await runJobs(manage(await startRedis()).port, options.jobs, PREFIXES[0]);
     for (const prefix of PREFIXES) {
       const talus = await runJobs(cluster.port, options.jobs, prefix);
+      report.check(`BullMQ with prefix ${prefix}: no errors`, talus.errors + redis.errors === 0);
       for (const phase of ['added', 'processed'] as const) {
         const [{ perSecond, p50Ms, p99Ms }, baseline] = [talus[phase], redis[phase].perSecond];
         const ratio = `${(perSecond / baseline).toFixed(2)}x Redis (${baseline.toFixed(0)})`;
         const name = `BullMQ with prefix ${prefix}, jobs ${phase}`;
-        yield [name, perSecond.toFixed(0), ratio, p50Ms.toFixed(1), p99Ms.toFixed(1), 'none'];
+        yield [name, perSecond.toFixed(0), ratio, p50Ms.toFixed(1), p99Ms.toFixed(1), talus.errors || 'none'];
       }
     }
   },
@@ -49,8 +50,8 @@ export const transactions: Suite<
 /** Adds all jobs and then processes them. The latency of processing is the time between completions. */
 async function runJobs(port: number, jobs: number, prefix: string) {
   const options = { connection: { host: '127.0.0.1', port, maxRetriesPerRequest: null }, prefix };
-  // Connection errors are expected when the servers stop.
-  const queue = new Queue('letters', options).on('error', () => {});
+  let errors = 0;
+  const queue = new Queue('letters', options).on('error', () => errors++);
   // The first job loads the scripts.
   await queue.add('first', {});
   let left = jobs;
@@ -61,15 +62,18 @@ async function runJobs(port: number, jobs: number, prefix: string) {
     let pending = jobs + 1;
     const worker = new Worker('letters', async () => {}, { ...options, concurrency: JOB_CONCURRENCY });
     return new Promise((resolve) => {
-      worker.on('error', () => {});
+      worker.on('error', () => errors++);
       worker.on('completed', () => {
         lap();
-        if (--pending === 0) void worker.disconnect().then(resolve);
+        if (--pending > 0) return;
+        // Disconnecting interrupts the worker's commands.
+        worker.removeAllListeners('error').on('error', () => {});
+        void worker.disconnect().then(resolve);
       });
     });
   });
   await queue.disconnect();
-  return { added, processed };
+  return { added, processed, errors };
 }
 
 /** Runs `count` loops concurrently. Each loop calls `lap` after every operation. */

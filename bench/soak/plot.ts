@@ -1,4 +1,6 @@
 /** Renders time series as a column of small SVG charts. */
+import { escapeXml } from '../svg.js';
+
 export interface Chart {
   readonly title: string;
   readonly unit: string;
@@ -90,8 +92,4 @@ function roundUpAxis(value: number): number {
 
 function formatLabel(value: number): string {
   return String(Number(value.toPrecision(3)));
-}
-
-function escapeXml(text: string): string {
-  return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 }

@@ -11,7 +11,7 @@ import {
 } from './comparison.js';
 
 export function formatLoad({ mix, connections, pipeline, rate, via }: LoadSpec): string {
-  const pipelined = pipeline === 1 ? '' : ` x ${pipeline} pipelined`;
+  const pipelined = pipeline === 1 ? '' : `, pipelines of ${pipeline}`;
   const paced = rate === undefined ? '' : ` at ${rate}/s`;
   const conns = `${connections} connection${connections === 1 ? '' : 's'}`;
   return `${mix.toUpperCase()}, ${conns}${pipelined}${paced}${via === 'one' ? '' : `, via ${via}`}`;
