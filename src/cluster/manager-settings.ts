@@ -26,7 +26,7 @@ function tableSettings() {
       .max(SLOTS_MAX)
       .default(1)
       .describe(
-        'Initial number of slots in the default table. Automatic merging never reduces the table below this number.',
+        'Initial number of slots in the default table. Automatic merging never reduces the table below this number, until a manual split or merge sets a new minimum.',
       ),
     defaultTableReplicas: z
       .int()
@@ -34,7 +34,7 @@ function tableSettings() {
       .max(REPLICAS_MAX)
       .default(3)
       .describe(
-        'Number of replicas per slot in the default table. The table has fewer replicas until enough nodes have joined.',
+        'Initial number of replicas per slot in the default table. The table has fewer replicas until enough machines have joined.',
       ),
     defaultTablePassword: z
       .string()
@@ -75,7 +75,7 @@ function splitSettings() {
       .max(100)
       .default(75)
       .describe(
-        "Split a slot that uses more than this percentage of its leader's event loop for 30 seconds, if another node has spare capacity. 0 disables splitting based on utilization.",
+        "Split a slot that uses more than this percentage of its leader's event loop for 30 seconds, if another node has spare capacity. This requires balance-leaders and no preferred-leader. 0 disables it.",
       ),
     splitOps: z
       .int()
@@ -105,7 +105,7 @@ function leaderSettings() {
       .max(64)
       .optional()
       .describe(
-        'Name of the preferred leader node. If set, this node leads every slot for which it has a replica, and leaders are not distributed evenly.',
+        'Name of the preferred leader node. If balance-leaders is enabled, this node leads every slot for which it has an up-to-date replica, and only the other slots are balanced.',
       ),
     adminTokenRequired: z
       .boolean()

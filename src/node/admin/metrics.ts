@@ -175,7 +175,7 @@ function snapshotMetrics(metric: AddMetric, node: Node): void {
  * transfer need no attention.
  */
 function electionMetric(metric: AddMetric, node: Node): void {
-  const help = 'Number of elections that this node won to replace a failed leader';
+  const help = 'Number of elections that this node won after a leader failed or restarted';
   metric('elections_total', help, () => node.replicas.stats.elections);
 }
 
@@ -279,7 +279,7 @@ function poolMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'reads_refused_total',
-    'Number of reads rejected because the reply would be too large',
+    'Number of reads rejected because they would load too much data',
     () => stats().readsRejected,
   );
 }

@@ -211,7 +211,7 @@ export const nodeConfigSchema = z.object({
     'How long the leader batches log entries of async tables before it sends them to followers. Entries that a WAIT command is waiting for are sent immediately.',
   ),
   spareSendMs: ms(0, 0).describe(
-    'How long the leader may delay log entries to followers that are not needed for a quorum. 0 sends entries to all followers immediately.',
+    'How long the leader may delay log entries to followers that are not needed for a quorum. 0 disables the delay. Async tables use async-send-ms instead, unless that is 0.',
   ),
   quiesceAfterMs: ms(1000, 10_000).describe(
     'Quiesce a slot that has been idle for this long. A quiesced slot sends no Raft heartbeats until it is used again.',
@@ -220,7 +220,7 @@ export const nodeConfigSchema = z.object({
     'Consider a connected node down if it has sent nothing for this long.',
   ),
   requestTimeoutMs: ms(10, 5000).describe(
-    "How long a command waits for a reply from its slot's leader. After that, the client gets TRYAGAIN if the command was not executed, or UNCERTAIN if it may have been.",
+    "How long a command waits for a reply from its slot's leader. After that, the client gets TRYAGAIN if the command was not executed, or UNCERTAIN if it may have been. The wait is extended by up to a minute while the slot makes progress.",
   ),
   noLeaderTimeoutMs: ms(0, 5000).describe(
     'How long a command waits for its slot to have a leader before it fails with CLUSTERDOWN. The wait is capped at request-timeout-ms.',
@@ -241,10 +241,10 @@ export const nodeConfigSchema = z.object({
     'Target size of a Raft log entry. The leader stops adding commands to an entry once it reaches this size.',
   ),
   uncommittedBytesMax: bytes(1024, 128 * MIB).describe(
-    'Maximum total size of the log entries of one slot that are waiting to be committed by a quorum.',
+    'Maximum total size of the log entries of one slot that are waiting to be committed by a quorum. A single entry may exceed it.',
   ),
   inflightBytesMax: bytes(1024, 4 * MIB).describe(
-    'Maximum total size of the log entries of one slot that have been sent to a follower but not yet acknowledged.',
+    'The leader of a slot stops sending log entries to a follower while this many bytes are unacknowledged.',
   ),
   logMemoryBytesMax: bytes(1024, 16 * MIB).describe(
     'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger. Small entries use about twice as much memory as is counted toward this limit.',
@@ -283,14 +283,14 @@ export const nodeConfigSchema = z.object({
     .default(3600)
     .meta({ unit: 'seconds' })
     .describe(
-      'Minimum interval between background consistency checks of a slot. It is 24 times as long if there were no writes since the last check.',
+      'Minimum interval between background consistency checks of a slot. It is 24 times as long if the last check passed and there were no writes since.',
     ),
   binlogBytesMax: bytes(MIB, 1024 * MIB).describe(
-    'Binlog size above which the node forces checkpoints and rewrites retained entries to delete old segments. Below this size, a segment is deleted only when none of its entries are needed. This is a threshold, not a hard limit.',
+    'Binlog size above which the node forces checkpoints and rewrites retained entries to delete old segments. Below this size, needed entries are rewritten only if disk space is low or a segment is corrupt. This is a threshold, not a hard limit.',
   ),
   segmentBytes: bytes(64 * 1024, 64 * MIB).describe('Size of each binlog segment file.'),
   freeBytesMin: bytes(0, 256 * MIB).describe(
-    "Minimum free disk space. If a majority of a slot's nodes have less free space than this, the slot rejects writes that may need more space. If the leader has less than half this amount, the slot rejects all writes.",
+    'Minimum free disk space. A slot rejects writes that may need more space unless a majority of its nodes have this much. It rejects all writes unless both the leader and a majority have half this much.',
   ),
   memoryPercent: z
     .number()
@@ -313,13 +313,13 @@ export const nodeConfigSchema = z.object({
       'Latency threshold for inline reads. Reads that miss the buffer pool run on the event loop while their average latency is below this value. With more than two cores, the default is proportionally lower, but at least 60. Set it to 0 to always use the thread pool.',
     ),
   dirtyBytesTarget: bytes(MIB, 64 * MIB).describe(
-    'Start a checkpoint when the node has this much dirty data (changes not yet written to the storage engine). It is capped at a quarter of pool-bytes.',
+    'Start a checkpoint when the node has this much dirty data (changes not yet written to the storage engine). It is capped at a quarter of pool-bytes, and at about a quarter of the effective dirty-bytes-max.',
   ),
   dirtyBytesMax: bytes(MIB, 256 * MIB).describe(
     'Maximum amount of dirty data on the node. Writes are slowed down near this limit. At the limit, they stall until a checkpoint completes. The value is capped at half of pool-bytes.',
   ),
   checkpointIntervalMs: ms(10, 5000).describe(
-    'Interval between checkpoints while the amount of dirty data is below dirty-bytes-target.',
+    'Interval between checkpoints while the amount of dirty data is below dirty-bytes-target. An idle node with many slots skips some.',
   ),
   checkpointBytesMax: bytes(64 * 1024, 32 * MIB).describe(
     'Maximum size of one checkpoint write batch. A slot is checkpointed once its changed keys reach half this size. If values are large, a batch for a single slot may exceed this limit and grow to twice dirty-bytes-target.',
@@ -364,7 +364,7 @@ export const nodeConfigSchema = z.object({
     .default(0)
     .meta({ unit: 'seconds' })
     .describe(
-      'Disconnect a client that has been idle for this many seconds. 0 disables the timeout. Can be changed with CONFIG SET.',
+      'Disconnect a client that has been idle for this many seconds, unless it is blocked, subscribed or running MONITOR. 0 disables the timeout. Can be changed with CONFIG SET.',
     ),
   enableDebugCommand: z
     .enum(['no', 'local', 'yes'])
@@ -378,7 +378,7 @@ export const nodeConfigSchema = z.object({
     .default(10_000)
     .meta({ unit: 'microseconds' })
     .describe(
-      'Record a command in the slow log if it takes at least this many microseconds. -1 disables the slow log. Can be changed with CONFIG SET.',
+      'Record a non-blocking command in the slow log if it takes at least this many microseconds. -1 disables the slow log. Can be changed with CONFIG SET.',
     ),
   slowlogMaxLen: z
     .int()
@@ -391,7 +391,7 @@ export const nodeConfigSchema = z.object({
     .default(128)
     .describe('Maximum number of entries in the ACL LOG. Can be changed with CONFIG SET.'),
   latencyMonitorThreshold: ms(0, 0).describe(
-    'Record a latency spike for the LATENCY command if a command takes at least this many milliseconds. 0 disables the latency monitor. Can be changed with CONFIG SET.',
+    'Record a latency spike for the LATENCY command if a non-blocking command takes at least this many milliseconds. 0 disables the latency monitor. Can be changed with CONFIG SET.',
   ),
   traceEndpoint: z
     .url({ protocol: /^https?$/ })

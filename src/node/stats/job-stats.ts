@@ -39,7 +39,11 @@ export function addJobMetrics(registry: Registry, jobs: () => JobScheduler): voi
     'Completed fraction of the jobs of known size',
     ({ done, total }) => total && done / total,
   );
-  gauge('talus_job_debt', 'How far the jobs are behind; above 1, writes are slowed down', ({ debt }) => debt);
+  gauge(
+    'talus_job_debt',
+    'How far the jobs are behind; above 1, writes are slowed down unless disk space is low',
+    ({ debt }) => debt,
+  );
   addLabeledMetric(
     registry,
     'talus_job_seconds_total',

@@ -88,7 +88,7 @@ function createMetrics(manager: Manager, leadership: Leadership): Registry {
     () => countLiveNodes(manager),
   );
   gauge('talus_pm_tables', 'Number of tables', () => userTables(state()?.tables ?? []).length);
-  gauge('talus_pm_slots', 'Number of slots in all tables', () => groups(manager).length);
+  gauge('talus_pm_slots', 'Number of slots, including that of the built-in PM', () => groups(manager).length);
   addRiskMetrics(gauge, manager);
   addTableSizeMetric(registry, manager, leadership);
   return registry;
