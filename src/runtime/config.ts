@@ -367,6 +367,10 @@ const BOOLEANS: Readonly<Record<string, boolean>> = {
 
 const keyInfos = new WeakMap<z.ZodType, KeyInfo>();
 
+export function isSecretKey(schema: z.ZodObject, key: string): boolean {
+  return key in schema.shape && keyInfo(schema, key).secret === true;
+}
+
 function keyInfo(schema: z.ZodObject, key: string): KeyInfo {
   const field = schema.shape[key] as z.ZodType;
   if (!keyInfos.has(field))

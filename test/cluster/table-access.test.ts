@@ -53,6 +53,13 @@ test('a cluster with a default password and client TLS', {
   await retry(() => callAs('orders', 'secret', 'SET', 'a', '1'));
   for (const name of ['default', 'open']) await retry(() => callAs(name, 'sesame', 'SET', 'a', '1'));
 
+  await context.test('CONFIG GET shows no secret to the user of a table', async () => {
+    const settings = String(await callAs('orders', 'secret', 'CONFIG', 'GET', '*'));
+    assert.match(settings, /data-dir/);
+    for (const secret of ['sesame', readFileSync(join(cluster.dataDir, 'cluster-token'), 'utf8').trim()])
+      assert.ok(!settings.includes(secret));
+  });
+
   await context.test('INFO keyspace lists the tables that the connection may select', async () => {
     const listed = async (name: string, password: string) =>
       String(await callAs(name, password, 'INFO', 'keyspace')).match(/^db\d+/gm);

@@ -5,11 +5,12 @@
 
 import { createHash, randomBytes } from 'node:crypto';
 import type { NodeAdmin } from '../../commands/server/node-admin.js';
-import { toKebabCase } from '../../runtime/config.js';
+import { isSecretKey, toKebabCase } from '../../runtime/config.js';
 import type { Env } from '../../runtime/env.js';
 import { ClientRegistry } from '../clients/client-registry.js';
 import { clusterNodeName } from '../clients/redis-cluster/cluster-view.js';
 import type { NodeServices } from '../clients/session-deps.js';
+import { nodeConfigSchema } from '../config/config.js';
 import { Saves } from '../disk/saves.js';
 import type { Node } from '../node.js';
 import { AclLog } from '../stats/acl-log.js';
@@ -125,7 +126,7 @@ const HASHES: Pick<NodeAdmin, 'randomHex' | 'sha1' | 'sha256'> = {
 /** Returns the settings that CONFIG GET shows. Secrets are excluded. */
 function configPairs(config: Readonly<Record<string, unknown>>, live: LiveSettings): [string, string][] {
   const visible = Object.entries(config).filter(
-    ([key, value]) => value !== undefined && key !== 'clusterToken' && key !== 'sentinelPassword',
+    ([key, value]) => value !== undefined && !isSecretKey(nodeConfigSchema, key),
   );
   const pairs = visible.map(([key, value]): [string, string] => [toKebabCase(key), formatValue(value)]);
   if (config.host !== undefined) pairs.push(['bind', formatValue(config.host)]);
