@@ -111,6 +111,12 @@ test('the default user can be restricted or disabled if another user can still m
     /^-ERR the default user's password is the password of table default/,
   );
   await admin.send('ACL SETUSER root on >pw allkeys +@all');
+  for (const rule of ['db=0', 'resetdbs'])
+    assert.match(
+      await admin.send(`ACL SETUSER default ${rule}`),
+      /^-ERR the default user cannot be restricted/,
+    );
+  assert.equal(await admin.send('ACL SETUSER default reset on allkeys allchannels +@all'), '+OK');
   assert.equal(
     await admin.send('ACL SETUSER default nopass off', 'PING'),
     '+OK|+PONG',

@@ -136,6 +136,14 @@ function setuser(registry: () => CommandRegistry): LocalCommand {
         const initial = name === DEFAULT_USER ? UNRESTRICTED_USER : NEW_USER;
         const before = existing === undefined ? initial : parseUser(existing);
         const after = serializeUser(name, applyUserRules(before, rules, deps));
+        if (
+          name === DEFAULT_USER &&
+          after.tables !== undefined &&
+          after.tables.join() !== before.tables?.join()
+        )
+          throw new CommandError(
+            'ERR the default user cannot be restricted to databases; create another user, or set table passwords',
+          );
         checkTableGrants(session, before.tables, after.tables);
         // The default user exists implicitly, so it needs no stored record while it is unrestricted.
         const isUnrestrictedDefault =
