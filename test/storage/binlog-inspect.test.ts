@@ -11,6 +11,7 @@ import { encodeEntry } from '../../src/slot/model/log-entry.js';
 import { encodeDescriptor, toMemberId } from '../../src/slot/model/replica-descriptor.js';
 import type { BinlogRecord } from '../../src/storage/binlog/binlog.js';
 import { inspectBinlog } from '../../src/storage/binlog/inspect.js';
+import { encodeMark, SYNC_MARK_FILE } from '../../src/storage/binlog/sync-mark.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { append, descriptor, entryRange, hardState, open } from './log-model.js';
 
@@ -84,6 +85,20 @@ function flip(files: SimFiles, segment: string, at: number): void {
     return bytes;
   });
 }
+
+for (const fault of ['corrupt', 'missing'])
+  test(`a ${fault} last batch that was synced is corruption`, async () => {
+    const files = await writeLog([[descriptor(1)], [append(1, entryRange(1, 3, 1))]]);
+    let last = { offset: 0, endOffset: 0 };
+    await inspectBinlog(files, (frame) => {
+      last = frame;
+    });
+    await files.writeFileAtomic(SYNC_MARK_FILE, encodeMark({ segment: 1, offset: last.endOffset }));
+    assert.deepEqual(await corruptionOf(files), []);
+    if (fault === 'corrupt') flip(files, '00000001', last.endOffset - 1);
+    else files.corrupt('binlog/00000001.seg', (bytes) => bytes.subarray(0, last.offset));
+    assert.match(String(await corruptionOf(files)), /the binlog is corrupt/);
+  });
 
 test('a torn last batch is not corruption', async () => {
   const files = await writeLog([[descriptor(1)], [append(1, entryRange(1, 3, 1))]]);

@@ -15,6 +15,7 @@ import { decodeMetadataRecord, type ValidFrame } from './record.js';
 import { describeCorruption } from './recovery.js';
 import { decodeSegmentHeader, isUnused, scanSegment, segmentPath } from './segment.js';
 import { listSegments } from './segment-reader.js';
+import { decodeMark, SYNC_MARK_FILE } from './sync-mark.js';
 
 export interface Inspection {
   readonly segments: number;
@@ -50,6 +51,8 @@ class Inspector {
   ) {}
 
   async run(): Promise<Inspection> {
+    // The mark is read first, so that a running node cannot advance it beyond the bytes that are inspected.
+    const synced = decodeMark(await this.files.readFile(SYNC_MARK_FILE));
     const bounds = await readBounds(this.files);
     const segments = await listSegments(this.files);
     const newest = Math.max(bounds?.newest ?? 0, segments.at(-1) ?? 0);
@@ -61,7 +64,8 @@ class Inspector {
       const bytes = await this.files.readFile(segmentPath(segment));
       if (segment !== expected) await this.reportMissingSegments(expected, segment - 1);
       expected = segment + 1;
-      if (bytes !== undefined) this.inspectSegment(bytes, segment, segment === newest);
+      const syncedBytes = segment === newest && synced?.segment === segment ? synced.offset : 0;
+      if (bytes !== undefined) this.inspectSegment(bytes, segment, segment === newest, syncedBytes);
       else await this.reportMissingSegments(segment, segment);
     }
     if (expected <= newest) await this.reportMissingSegments(expected, newest);
@@ -79,8 +83,8 @@ class Inspector {
       this.corruption.push(`${segmentPath(segment)} is missing`);
   }
 
-  private inspectSegment(bytes: Buffer, segment: number, isLast: boolean): void {
-    if (isLast && isUnused(bytes, segment)) return;
+  private inspectSegment(bytes: Buffer, segment: number, isLast: boolean, syncedBytes: number): void {
+    if (isLast && syncedBytes === 0 && isUnused(bytes, segment)) return;
     const header = decodeSegmentHeader(bytes, segment);
     const previous = this.index.segments.at(-1);
     const isNext = previous?.segment === segment - 1;
@@ -91,8 +95,10 @@ class Inspector {
     const scan = scanSegment(bytes, segment, isLast, {
       frame: (frame) => this.applyFrame(frame, segment),
       corruption: (corruption) => this.corruption.push(describeCorruption(corruption)),
+      syncedBytes,
     });
-    this.tornBytes += scan.tornBytes;
+    if (scan.endBytes >= syncedBytes) this.tornBytes += scan.tornBytes;
+    else this.corruption.push(describeCorruption({ segment, offset: scan.endBytes, replicaId: undefined }));
     this.index.segments.push({ segment, bytes: scan.endBytes });
   }
 

@@ -43,10 +43,7 @@ export class SyncMarkFile implements SyncMark {
   }
 
   async read(): Promise<BinlogPosition | undefined> {
-    const bytes = await readFile(this.path).catch(() => undefined);
-    if (bytes === undefined || bytes.length < POSITION_BYTES) return undefined;
-    const position = { segment: bytes.readUInt32BE(0), offset: bytes.readUIntBE(4, 6) };
-    return encodeMark(position).equals(bytes) ? position : undefined;
+    return decodeMark(await readFile(this.path).catch(() => undefined));
   }
 
   advance(position: BinlogPosition): void {
@@ -75,7 +72,13 @@ export class SyncMarkFile implements SyncMark {
   }
 }
 
-function encodeMark({ segment, offset }: BinlogPosition): Buffer {
+export function decodeMark(bytes: Buffer | undefined): BinlogPosition | undefined {
+  if (bytes === undefined || bytes.length < POSITION_BYTES) return undefined;
+  const position = { segment: bytes.readUInt32BE(0), offset: bytes.readUIntBE(4, 6) };
+  return encodeMark(position).equals(bytes) ? position : undefined;
+}
+
+export function encodeMark({ segment, offset }: BinlogPosition): Buffer {
   const bytes = Buffer.alloc(POSITION_BYTES + 4);
   bytes.writeUInt32BE(segment, 0);
   bytes.writeUIntBE(offset, 4, 6);
