@@ -19,6 +19,7 @@ import { Restarts } from '../../slot/state/pool/restarts.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import { groupBy } from '../../util/group-by.js';
 import type { LocksByGroup, TableCommand } from '../routing/dist-txn.js';
+import { chunk } from './chunk.js';
 import { type DistTxnTables, TableTxns } from './dist-txn-tables.js';
 import { NEEDS_WHOLE_TABLE, TableFault, type TableTxn } from './table-txn.js';
 import type { WholeSlotReader } from './whole-slot-reader.js';
@@ -51,6 +52,8 @@ export interface ExecutionResult {
 
 /** Number of keys loaded between two checks of the event loop's time budget. */
 const LOAD_BATCH_KEYS = 256;
+/** Limits the records in flight, which the read limit does not count yet. */
+const FETCH_BATCH_KEYS = 1000;
 /**
  * When a command needs data that is not loaded, up to this many later commands are run speculatively to find
  * out what they need.
@@ -172,10 +175,14 @@ export class CommandExecutor {
     }
     this.shouldPrefetch = missing.size > initialCount;
     const byTable = groupBy([...missing.values()], ({ tableId }) => tableId);
-    await Promise.all(
-      [...byTable].map(([tableId, keys]) => this.getState(tableId).load(keys.map(({ key }) => key))),
-    );
+    await Promise.all([...byTable].map(([tableId, keys]) => this.loadRecords(tableId, keys)));
     return this.load(fault);
+  }
+
+  private async loadRecords(tableId: number, keys: readonly TableKey[]): Promise<void> {
+    for (const batch of chunk(keys, FETCH_BATCH_KEYS)) {
+      await this.getState(tableId).load(batch.map(({ key }) => key));
+    }
   }
 
   /** Loads the data that a command needs. Resolves to false if that data cannot be read across slots. */

@@ -29,7 +29,7 @@ import { type RemoteRowsDeps, RemoteRowsEngine, RowsUnavailable } from './remote
 import { TableTxn, type TableTxnDeps } from './table-txn.js';
 
 /** Limit on the bytes that one transaction fetches from slots. */
-const FETCHED_BYTES_MAX = 67_108_864;
+export const FETCHED_BYTES_MAX = 67_108_864;
 const READ_AHEAD_BATCH_PAGES = 64;
 /** Thrown when the transaction has fetched more than `FETCHED_BYTES_MAX`. */
 export class ReadLimitExceeded extends Error {

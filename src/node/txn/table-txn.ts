@@ -143,13 +143,15 @@ export class TableTxn extends WriteTxn {
    */
   override clear(): void {
     const start = this.isByRange ? '' : 0;
+    const keys: Buffer[] = [];
     for (let from: ScanPosition | undefined = start; from !== undefined; ) {
       const page: ScanPage = this.scan({ from, count: CLEAR_BATCH_KEYS });
-      const keys = page.keys.map(({ key }) => key);
-      this.prefetch(keys);
-      for (const key of keys) this.delete(key);
+      for (const { key } of page.keys) keys.push(key);
       from = page.next;
     }
+    // A fault repeats the whole command, so everything is loaded before the first deletion.
+    this.prefetch(keys);
+    for (const key of keys) this.delete(key);
     this.dropsIndexes = this.deps.featureLevel >= TXN_DROPS_INDEXES_LEVEL;
   }
 }

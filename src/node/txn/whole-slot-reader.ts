@@ -19,6 +19,8 @@ import type { ScanPosition, ScanRange } from '../../slot/model/txn.js';
 import { scanPinName } from '../../slot/state/scan/scan-index.js';
 import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
+import { sumOf } from '../../util/lists.js';
+import { FETCHED_BYTES_MAX, ReadLimitExceeded } from './dist-txn-tables.js';
 
 /** Thrown when a slot has changed, or another transaction is about to change it. */
 export class SlotsChanged extends Error {
@@ -40,6 +42,7 @@ export class WholeSlotReader {
   /** The read version from the first read of each group. */
   private readonly readVersions = new Map<number, string>();
   private readonly countedTables = new Set<number>();
+  private listedBytes = 0;
 
   constructor(
     private readonly txnId: string | undefined,
@@ -88,6 +91,8 @@ export class WholeSlotReader {
     const slot = slotOf(table, typeof from === 'string' ? from : hashSlotAt(from));
     const count = Math.max(scan.count, NAMES_PER_REQUEST);
     const { next, rows } = await this.listKeys(table.groups[slot]!.groupId, from, count, byName);
+    this.listedBytes += sumOf(rows, ({ key }) => key.length);
+    if (this.listedBytes > FETCHED_BYTES_MAX) throw new ReadLimitExceeded();
     const end = slotAfter(table, slot) === undefined ? undefined : intervalOf(table, slot).to;
     const to = next ?? (typeof end === 'number' ? end * POSITIONS_PER_HASH : end);
     state.scanIndex.add({ from, to, rows }, scanPinName(scan));
