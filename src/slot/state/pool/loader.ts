@@ -93,6 +93,7 @@ export class Loader implements InlinePageLoader {
   private retryEvictionAtBytes = 0;
   private retryEvictionBelowPins = 0;
   private shrinking = false;
+  private isClosed = false;
   private inlineLoads = 0;
   /** True if a considerable share of the keys of the latest log entry had to be read. */
   private hasEntryMissed = false;
@@ -134,6 +135,7 @@ export class Loader implements InlinePageLoader {
 
   /** Releases the slot's share of the buffer pool. */
   close(): void {
+    this.isClosed = true;
     for (const [owner] of [...this.commands]) this.unpinPages(owner);
     this.filterBuilder.close();
     this.state.postings.clear();
@@ -430,7 +432,7 @@ export class Loader implements InlinePageLoader {
   /** If the engine was reopened, the next attempt requests the missing data again. */
   private readonly onLoadFailed = (error: unknown): LoadResult => {
     if (isCorruption(error)) return error;
-    if (!(error instanceof EngineReopened)) this.deps.fatal(error);
+    if (!(error instanceof EngineReopened || this.isClosed)) this.deps.fatal(error);
   };
 
   /**
