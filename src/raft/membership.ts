@@ -273,7 +273,9 @@ export function encodeMembershipChange(step: MembershipChange): Buffer {
 
 export function decodeMembershipChange(data: Uint8Array): MembershipChange {
   const reader = new ByteReader(data);
-  if (reader.u8() !== formatVersion) throw new FormatError('unknown version of a configuration entry');
+  const version = reader.u8();
+  if (version !== formatVersion)
+    throw new FormatError(`unknown version of a configuration entry: ${version}`);
   const kind = changeCodes[reader.u8()];
   if (kind === undefined) throw new FormatError('unknown kind of configuration entry');
   if (kind === 'leaveJoint') return { kind };

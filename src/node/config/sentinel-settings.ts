@@ -32,5 +32,6 @@ export const sentinelSettings = {
     .default(10_000)
     .describe(
       'Disconnect clients once this node has been cut off from the leaders of their table for this long, so that they look for another node. Except on replica-port, cluster clients and READONLY clients stay connected unless they are subscribers. 0 disables this.',
-    ),
+    )
+    .meta({ unit: 'milliseconds' }),
 };
