@@ -34,6 +34,8 @@ const EXEMPT = [
   /^WriteOutcomes\.closed$/,
   // At most TERMS_MAX for each replica (slot/apply/term-history.ts).
   /^TermHistory\.ends$/,
+  // At most HASH_SLOTS (node/routing/outstanding-requests.ts).
+  /^OutstandingRequests\.lastWrites$/,
   // At most BACKLOG_BYTES_MAX (node/pubsub/backlog.ts).
   /^Backlog\.messages$/,
   // A removed replica leaves a small permanent tombstone, so that it is never recreated without its votes.
