@@ -43,8 +43,10 @@ export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: Maint
   poolMetrics(metric, node);
   memoryMetrics(registry, node);
   registerLimitMetrics(registry, node);
-  metric('requests_outstanding', 'Number of accepted requests that are awaiting a reply', () =>
-    sum((slot) => slot.requests.outstanding),
+  metric(
+    'requests_outstanding',
+    'Number of requests in progress in local replicas, excluding blocked clients',
+    () => sum((slot) => slot.requests.outstanding),
   );
   storageMetrics(metric, node);
   engineMetrics(metric, node);
