@@ -26,6 +26,16 @@ export interface LoadSpec {
   readonly generator: 'auto' | 'own' | 'redis-benchmark';
 }
 
+export const STANDARD_LOAD = {
+  mix: 'set',
+  connections: 50,
+  pipeline: 1,
+  valueBytes: 64,
+  keys: 100_000,
+  via: 'one',
+  generator: 'auto',
+} as const;
+
 export interface Measurement extends LoadResult {
   /**
    * The CPU usage of all the system's processes in cores, including the warm-up. NaN if there is no /proc.

@@ -3,7 +3,7 @@ import { OptionValues, parseArgs } from '../arguments.js';
 import { Report, type Verdict } from '../report.js';
 import { startTable } from '../results.js';
 import { ServerPool } from '../servers/server-pool.js';
-import { compare, fill, isLowerBound, type LoadSpec, warmUp } from './comparison.js';
+import { compare, fill, isLowerBound, type LoadSpec, STANDARD_LOAD, warmUp } from './comparison.js';
 import { formatLoad } from './format.js';
 
 const TITLES: Readonly<Record<string, string>> = {
@@ -13,15 +13,6 @@ const TITLES: Readonly<Record<string, string>> = {
   kvrocks: 'Kvrocks',
   etcd: 'etcd',
 };
-const LOAD = {
-  mix: 'set',
-  connections: 50,
-  pipeline: 1,
-  valueBytes: 64,
-  keys: 100_000,
-  via: 'one',
-  generator: 'auto',
-} as const;
 const CASES: readonly (readonly [Partial<LoadSpec>, ...peers: string[]])[] = [
   [{}, 'redis-wait', 'kvrocks', 'etcd'],
   [{ connections: 1 }, 'redis-wait'],
@@ -41,7 +32,7 @@ export async function runThroughput(args: readonly string[]): Promise<Verdict> {
   const addRow = startTable(report, {
     name: 'throughput',
     notes: [
-      `Three replicas, one slot, ${LOAD.keys} random keys with ${LOAD.valueBytes}-byte values, median of ${rounds} rounds of ${seconds} s. Clients connect to the leader.`,
+      `Three replicas, one slot, ${STANDARD_LOAD.keys} random keys with ${STANDARD_LOAD.valueBytes}-byte values, median of ${rounds} rounds of ${seconds} s. Clients connect to the leader.`,
     ],
     columns: ['Workload', 'System', 'Commands/s', 'p50 ms', 'p99 ms'],
   });
@@ -49,10 +40,11 @@ export async function runThroughput(args: readonly string[]): Promise<Verdict> {
   try {
     const all = await pool.systems(Object.keys(TITLES));
     for (const reason of pool.skipped) report.skipped(reason);
-    for (const system of all) if (system.protocol === 'resp') await fill(system, LOAD.keys, LOAD.valueBytes);
-    await warmUp({ ...LOAD, seconds }, all);
+    for (const system of all)
+      if (system.protocol === 'resp') await fill(system, STANDARD_LOAD.keys, STANDARD_LOAD.valueBytes);
+    await warmUp({ ...STANDARD_LOAD, seconds }, all);
     for (const [overrides, ...peers] of CASES) {
-      const load = { ...LOAD, seconds, ...overrides };
+      const load = { ...STANDARD_LOAD, seconds, ...overrides };
       const { systems } = await compare(
         load,
         all.filter(({ name }) => name === 'talus' || peers.includes(name)),

@@ -24,20 +24,12 @@ import {
   fill,
   type LoadSpec,
   ratio,
+  STANDARD_LOAD,
   warmUp,
 } from './comparison.js';
 import { formatComparison, formatLoad } from './format.js';
 
 const DEFAULTS: TalusOptions = { slots: 1, nodes: 3, leaders: 'one' };
-const LOAD = {
-  mix: 'set',
-  connections: 50,
-  pipeline: 1,
-  valueBytes: 64,
-  keys: 100_000,
-  via: 'one',
-  generator: 'auto',
-} as const;
 const MANY = { connections: 200 };
 
 /** The throughput of `subject` must be at least `min` times that of `baseline`. */
@@ -188,7 +180,7 @@ async function checkTarget(run: Run, target: Target): Promise<void> {
     for (const [name, servers] of clusters) started.push({ ...(await servers.system('talus'))!, name });
     const systems = target.variants?.(started[0]!) ?? started;
     for (const [at, [overrides, ...thresholds]] of target.loads.entries()) {
-      const load = { ...LOAD, seconds: run.options.seconds, ...overrides };
+      const load = { ...STANDARD_LOAD, seconds: run.options.seconds, ...overrides };
       if (load.mix === 'get') for (const system of systems) await fill(system, load.keys, load.valueBytes);
       if (at === 0) await warmUp(load, systems);
       const result = await record(run, load, systems, run.options.rounds);
@@ -217,7 +209,7 @@ async function checkLatency(run: Run): Promise<void> {
   const servers = new TalusServers({ ...DEFAULTS, environment: agentEnvironment(directory, 'lag') });
   try {
     const systems = [(await servers.system('talus'))!];
-    const load = { ...LOAD, seconds: options.seconds, generator: 'own' } as const;
+    const load = { ...STANDARD_LOAD, seconds: options.seconds, generator: 'own' } as const;
     await warmUp(load, systems);
     const rate = Math.floor((await record(run, load, systems, options.rounds)).systems[0]!.perSecond / 2);
     toggleWindow(servers.cluster);

@@ -52,7 +52,7 @@ export interface ExecutionResult {
 
 /** Number of keys loaded between two checks of the event loop's time budget. */
 const LOAD_BATCH_KEYS = 256;
-/** Limits the records in flight, which the read limit does not count yet. */
+/** Records count toward the read limit only when they arrive, so few may be in flight. */
 const FETCH_BATCH_KEYS = 1000;
 /**
  * When a command needs data that is not loaded, up to this many later commands are run speculatively to find

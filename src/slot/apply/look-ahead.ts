@@ -1,7 +1,7 @@
 /**
  * Loads the records of the next log entries while the current one waits for its own.
  *
- * A follower serves no reads, so it often lacks records that its leader had cached. If it read them one entry at a
+ * A follower serves few reads, so it often lacks records that its leader had cached. If it read them one entry at a
  * time, the latency of its disk would limit its rate, and it could fall behind without bound.
  */
 import { FEATURE_LEVEL } from '../../cluster/features.js';
