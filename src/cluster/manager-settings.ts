@@ -75,14 +75,14 @@ function splitSettings() {
       .max(100)
       .default(75)
       .describe(
-        "Split a slot that uses more than this percentage of its leader's event loop for 30 seconds, if another node has spare capacity. This requires balance-leaders and no preferred-leader. 0 disables it.",
+        "Split a slot that uses more than this percentage of its leader's event loop for 30 seconds, if another node has spare capacity and a split would divide the load. This requires balance-leaders and no preferred-leader. 0 disables it.",
       ),
     splitOps: z
       .int()
       .min(0)
       .default(0)
       .describe(
-        'Split a slot that serves more than this many commands per second, averaged over several minutes. 0 disables splitting based on command rate.',
+        'Split a slot that serves more than this many commands per second, averaged over several minutes, unless a split would not divide the load. 0 disables splitting based on command rate.',
       ),
     splitSlotsMax: z
       .int()

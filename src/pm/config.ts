@@ -35,7 +35,7 @@ export const pmConfigSchema = z.object({
     .regex(/^(embedded|etcds?:\/\/[^/\s]+(\/\S*)?)$/, '"embedded" or "etcd://host:port,host:port/prefix"')
     .default('embedded')
     .describe(
-      'Where to store the cluster metadata: in data-dir (embedded) or in etcd (etcd://host:port,.../prefix).',
+      'Where to store the cluster metadata: in data-dir (embedded) or in etcd (etcd://host:port,.../prefix, or etcds:// for TLS).',
     ),
   etcdUsername: z.string().optional().describe('Username for etcd authentication.'),
   etcdPassword: z

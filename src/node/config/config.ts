@@ -199,7 +199,7 @@ export const nodeConfigSchema = z.object({
     'Interval between the Raft heartbeats that a leader sends to its followers.',
   ),
   leaseMs: ms(10, 300).describe(
-    'Duration of the leader lease. After acknowledging a heartbeat, a follower does not vote for another candidate for this long.',
+    'Duration of the leader lease. After acknowledging a heartbeat, a follower does not vote for another candidate for this long, except in a leadership transfer.',
   ),
   reads: z
     .enum(['lease', 'index'])
