@@ -176,3 +176,16 @@ test('dump prints descriptors, hard states, snapshot records, membership changes
   });
   assert.deepEqual(indexes, [3, 4]);
 });
+
+test('like recovery, the inspection reports a segment that only the sync mark names', async () => {
+  const files = await writeLog([[descriptor(1)]]);
+  await files.writeFileAtomic(SYNC_MARK_FILE, encodeMark({ segment: 2, offset: 100 }));
+  assert.match(String(await corruptionOf(files)), /00000002\.seg is missing/);
+});
+
+test('like recovery, the inspection reports a last segment that was used and is now blank', async () => {
+  const files = await writeLog([[descriptor(1)]]);
+  files.corrupt('binlog/00000001.seg', (bytes) => Buffer.alloc(bytes.length));
+  assert.match(String(await corruptionOf(files)), /00000001\.seg at offset 0: the binlog is corrupt/);
+  assert.notDeepEqual((await open(files)).corruption, []);
+});

@@ -9,6 +9,7 @@
 
 import { ignoreBadSector } from '../corruption.js';
 import type { Files } from '../files.js';
+import type { BinlogPosition } from './sync-mark.js';
 
 export const BOUNDS_FILE = 'binlog-bounds.json';
 
@@ -20,6 +21,31 @@ export interface SegmentBounds {
 export async function readBounds(files: Files): Promise<SegmentBounds | undefined> {
   const bytes = await files.readFile(BOUNDS_FILE).catch(ignoreBadSector);
   return bytes && parseBounds(bytes.toString());
+}
+
+/** What a binlog must contain. Anything less is corruption, and not the result of a crash. */
+export interface ExpectedExtent extends SegmentBounds {
+  /** The newest segment that is known to have been used. A crash may have left a later one without a header. */
+  readonly newestUsed: number;
+  /** The number of bytes of the newest segment that are known to have been synced. */
+  readonly syncedBytes: number;
+}
+
+/** Combines the numbers of the existing segments, in ascending order, with the bounds file and the sync mark. */
+export function expectedExtent(
+  segments: readonly number[],
+  bounds: SegmentBounds | undefined,
+  synced: BinlogPosition | undefined,
+): ExpectedExtent {
+  const first = segments[0] ?? bounds?.oldest ?? 1;
+  const newestUsed = Math.max(bounds?.newest ?? 0, synced?.segment ?? 0);
+  const newest = Math.max(newestUsed, segments.at(-1) ?? 0);
+  return {
+    oldest: Math.min(bounds?.oldest ?? first, first),
+    newest,
+    newestUsed,
+    syncedBytes: synced?.segment === newest ? synced.offset : 0,
+  };
 }
 
 /**

@@ -9,7 +9,7 @@
 import { FormatError } from '../../util/bytes.js';
 import type { Files } from '../files.js';
 import { BinlogIndex } from './binlog-index.js';
-import { readBounds } from './bounds.js';
+import { expectedExtent, readBounds } from './bounds.js';
 import { decodeTermRuns } from './entry-codec.js';
 import { decodeMetadataRecord, type ValidFrame } from './record.js';
 import { describeCorruption } from './recovery.js';
@@ -55,18 +55,17 @@ class Inspector {
     const synced = decodeMark(await this.files.readFile(SYNC_MARK_FILE));
     const bounds = await readBounds(this.files);
     const segments = await listSegments(this.files);
-    const newest = Math.max(bounds?.newest ?? 0, segments.at(-1) ?? 0);
-    let expected = Math.min(
-      bounds?.oldest ?? Number.POSITIVE_INFINITY,
-      segments[0] ?? Number.POSITIVE_INFINITY,
-    );
+    const { oldest, newest, newestUsed, syncedBytes } = expectedExtent(segments, bounds, synced);
+    let expected = oldest;
     for (const segment of segments) {
       const bytes = await this.files.readFile(segmentPath(segment));
       if (segment !== expected) await this.reportMissingSegments(expected, segment - 1);
       expected = segment + 1;
-      const syncedBytes = segment === newest && synced?.segment === segment ? synced.offset : 0;
-      if (bytes !== undefined) this.inspectSegment(bytes, segment, segment === newest, syncedBytes);
-      else await this.reportMissingSegments(segment, segment);
+      const isLast = segment === newest;
+      const mayBeUnused = isLast && segment > newestUsed;
+      if (bytes === undefined) await this.reportMissingSegments(segment, segment);
+      else if (!mayBeUnused || !isUnused(bytes, segment))
+        this.inspectSegment(bytes, segment, isLast, isLast ? syncedBytes : 0);
     }
     if (expected <= newest) await this.reportMissingSegments(expected, newest);
     // The records of a skipped segment may have been copied to segments that did not exist at the start.
@@ -84,7 +83,6 @@ class Inspector {
   }
 
   private inspectSegment(bytes: Buffer, segment: number, isLast: boolean, syncedBytes: number): void {
-    if (isLast && syncedBytes === 0 && isUnused(bytes, segment)) return;
     const header = decodeSegmentHeader(bytes, segment);
     const previous = this.index.segments.at(-1);
     const isNext = previous?.segment === segment - 1;

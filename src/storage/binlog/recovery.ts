@@ -26,7 +26,7 @@ import { FormatError } from '../../util/bytes.js';
 import type { AppendFile, Files } from '../files.js';
 import type { Binlog, BinlogEntry, BinlogOptions, RecoveredReplica, ReplicaId } from './binlog.js';
 import { BinlogIndex, type ReplicaLog } from './binlog-index.js';
-import { readBounds } from './bounds.js';
+import { expectedExtent, readBounds } from './bounds.js';
 import { decodeEntries, decodeTermRuns } from './entry-codec.js';
 import { LostFrames } from './lost-frames.js';
 import { decodeMetadataRecord, type ValidFrame } from './record.js';
@@ -215,16 +215,15 @@ class Replay {
 
   async run(segments: readonly number[]): Promise<void> {
     const bounds = await readBounds(this.files);
-    const first = segments[0] ?? bounds?.oldest ?? 1;
-    let expected = Math.min(bounds?.oldest ?? first, first);
-    this.index.oldestSegment = expected;
-    const newestUsed = Math.max(bounds?.newest ?? 0, this.synced?.segment ?? 0);
-    const newest = Math.max(newestUsed, segments.at(-1) ?? 0);
+    const { oldest, newest, newestUsed, syncedBytes } = expectedExtent(segments, bounds, this.synced);
+    this.index.oldestSegment = oldest;
+    let expected = oldest;
     for (const [at, segment] of segments.entries()) {
       if (segment !== expected) this.recordCorruption({ segment: expected, offset: 0, replicaId: undefined });
-      const mayBeUnused = segment === newest && segment > newestUsed;
+      const isLast = segment === newest;
+      const mayBeUnused = isLast && segment > newestUsed;
       if (!mayBeUnused || !(await this.removeUnused(segment)))
-        await this.replaySegment(segment, segment === newest, segments[at + 1]);
+        await this.replaySegment(segment, isLast, isLast ? syncedBytes : 0, segments[at + 1]);
       expected = segment + 1;
     }
     if (expected <= newest) this.recordCorruption({ segment: expected, offset: 0, replicaId: undefined });
@@ -264,6 +263,7 @@ class Replay {
   private async replaySegment(
     segment: number,
     isLast: boolean,
+    syncedBytes: number,
     nextSegment: number | undefined,
   ): Promise<void> {
     const segmentIndex = this.segmentIndexes.get(segment);
@@ -273,7 +273,6 @@ class Replay {
       return;
     }
     this.checkHeader(await this.reader.readHeader(segment));
-    const syncedBytes = isLast && this.synced?.segment === segment ? this.synced.offset : 0;
     const visitor: SegmentVisitor = {
       frame: (frame) => this.applyFrame(frame, segment),
       corruption: (corruption, recordKind) => this.recordCorruption(corruption, recordKind),
