@@ -102,14 +102,14 @@ test('during a split the log is retained for lagging members, up to a limit, bec
   assert.deepEqual([retainedEntries(false), retainedEntries(true)], [1, 501]);
 });
 
-test('a snapshot takes time from clients only if its group lacks a voter', async () => {
+test('a snapshot takes a tenth of the time from clients, and more if its group lacks a voter', async () => {
   const slot = stubSlot(1);
   const { clock, env, snapshots } = createLeader([slot]);
   const share = () =>
     shareOfDebt(env.jobs.list().find(({ spec }) => spec.kind === 'snapshot')!.debt).toFixed(2);
   snapshots.onSnapshotNeeded(slot, MEMBER);
   await clock.pass(1);
-  assert.equal(share(), '0.00');
+  assert.equal(share(), '0.10');
   Object.assign(slot.status, { configuration: { ...CONFIGURATION, voters: [1, MEMBER], learners: [] } });
   assert.equal(share(), '0.30');
   await snapshots.close();

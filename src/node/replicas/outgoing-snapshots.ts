@@ -31,6 +31,8 @@ import type { SnapshotStats, SnapshotsDeps } from './snapshot-deps.js';
 const URGENT_AFTER_MS = 120_000;
 /** A group that lacks a voter is one failure closer to an outage, so its repair takes time from clients. */
 const REPAIR_DEBT = debtForShare(0.3);
+/** Replicas are moved to relieve a busy cluster, which would never end on the time that its clients leave. */
+const MOVE_DEBT = debtForShare(0.1);
 
 interface SnapshotRequest<R> {
   readonly slot: Slot<R>;
@@ -192,8 +194,8 @@ export class OutgoingSnapshots<R> {
         const { bytes, view } = sender();
         const logDebt =
           (2 * (logRetention.appendedBytes - appendedBytes)) / (settings.logBytesMax + bytes + 1);
-        const repairDebt = slot.status.configuration.voters.some(isMissing) ? REPAIR_DEBT : 0;
-        return Math.max(Math.min(1, logDebt), repairDebt, view?.rows.debt() ?? 0);
+        const debtMin = slot.status.configuration.voters.some(isMissing) ? REPAIR_DEBT : MOVE_DEBT;
+        return Math.max(Math.min(1, logDebt), debtMin, view?.rows.debt() ?? 0);
       },
     });
   }
