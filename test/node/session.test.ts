@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { FIRST_LEVEL } from '../../src/cluster/features.js';
 import { hash14 } from '../../src/slot/model/hash-slot.js';
+import { SELF } from './router-harness.js';
 import { type Client, SessionHarness, slotOf, table } from './session-harness.js';
 
 test('pipelined commands on one or many slots get their replies in order', async () => {
@@ -91,6 +92,22 @@ test('on the cluster port, keyless commands cover only the slots that the node l
   assert.equal(await cluster.send('DBSIZE'), `:${local.length}`);
   assert.deepEqual((await scanAll(cluster, 4)).sort(), [...local].sort());
   assert.equal(harness.routing.sent.length, 0);
+});
+
+test('FLUSHDB on the cluster port waits for a slot without a leader, and fails if none is elected', async () => {
+  const ownTable = table(0, 'default', 2);
+  const harness = new SessionHarness(ownTable);
+  const { routing } = harness;
+  const { groupId } = ownTable.groups[1]!;
+  const [plain, cluster] = [harness.connect(), harness.connect('cluster')];
+  for (let key = 0; key < 30; key++) await plain.send(`SET k${key} v`);
+  routing.leaders.update(groupId, { nodeId: 0, term: 2 });
+  assert.match(await routing.clock.settle(cluster.send('FLUSHDB')), /^-UNCERTAIN /);
+  const flushed = cluster.send('FLUSHDB');
+  await routing.clock.pass(100);
+  routing.setLeader(SELF, 3, groupId);
+  assert.equal(await flushed, '+OK');
+  assert.equal(await plain.send('DBSIZE'), ':0');
 });
 
 test('on the cluster port, a node that leads no slots acts as a read-only replica with all keys', async () => {

@@ -6,6 +6,9 @@
  * All keys of a command must share one hash slot. If another node leads the keys, the client gets a MOVED
  * redirect. A command without keys covers the slots that this node leads. If CLUSTER SLOTS lists this node as
  * a replica, such a command covers all slots, as it would on the master, and is rejected if it writes.
+ *
+ * A slot without a leader is in no node's share, so FLUSHDB would succeed everywhere and leave its keys. A write
+ * therefore also covers such a slot on the nodes that have its replicas, and waits for the election there.
  */
 import type { TableInfo } from '../../../cluster/topology.js';
 import { isWrite, type Request } from '../../../commands/core/command-table.js';
@@ -23,6 +26,7 @@ interface ClusterPlanDeps {
   readonly leaders: LeaderCache;
   readonly router: Router;
   topology(): TopologyView;
+  members(groupId: number): readonly number[];
 }
 
 /**
@@ -43,7 +47,9 @@ export function planClusterRequest(
   if (plan.kind === 'parts' && spec.group !== 'scripting') {
     if (isWrite(spec) && isShownAsReplica(node, table)) return { redirect: READ_ONLY };
     const isLocalSlot = localSlotFilter(node, table);
-    return { ...plan, parts: plan.parts.filter((part) => isLocalSlot(part.slot)) };
+    const isCovered = (slot: number): boolean =>
+      isLocalSlot(slot) || (isWrite(spec) && hasLeaderlessReplica(node, table.groups[slot]!.groupId));
+    return { ...plan, parts: plan.parts.filter((part) => isCovered(part.slot)) };
   }
   if (plan.kind !== 'one' || hash === undefined) return plan;
   const { groupId } = table.groups[plan.slot]!;
@@ -60,6 +66,10 @@ export function planClusterRequest(
 export function localSlotFilter(node: ClusterPlanDeps, table: TableInfo): (slot: number) => boolean {
   if (isShownAsReplica(node, table)) return () => true;
   return (slot) => node.leaders.get(table.groups[slot]!.groupId)?.nodeId === node.nodeId;
+}
+
+function hasLeaderlessReplica(node: ClusterPlanDeps, groupId: number): boolean {
+  return node.leaders.get(groupId) === undefined && node.members(groupId).includes(node.nodeId);
 }
 
 /**
