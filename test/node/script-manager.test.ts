@@ -57,6 +57,23 @@ test('SCRIPT LOAD is retried after a leader failure', async () => {
   for (const key of KEYS) assert.equal(await client.send(`EVALSHA ${DIGEST} 1 ${key}`), ':1');
 });
 
+test('a script is stored by a later call if a slot was unavailable during the first', async () => {
+  const harness = new SessionHarness(TABLE);
+  const { routing } = harness;
+  const serve = routing.onLocal!;
+  routing.onLocal = (call) => {
+    if (!call.commandText.startsWith('SCRIPT LOAD')) return serve(call);
+    queueMicrotask(() => call.request.done({ kind: 'rejected', reason: 'busy' }));
+  };
+  const client = harness.connect();
+  await client.send(`EVAL "${SCRIPT}" 1 a`, `EVALSHA ${DIGEST} 1 a`);
+  routing.onLocal = serve;
+  await client.send(`EVALSHA ${DIGEST} 1 a`);
+  const otherNode = new SessionHarness(TABLE);
+  for (const [groupId, slot] of harness.slots) otherNode.slots.set(groupId, slot);
+  assert.equal(await otherNode.connect().send(`EVALSHA ${DIGEST} 1 f`), ':1');
+});
+
 test('scripts can run in a transaction', async () => {
   const client = new SessionHarness(TABLE).connect();
   await client.send(`EVAL "${SCRIPT}" 1 a`);

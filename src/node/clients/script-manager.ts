@@ -83,8 +83,8 @@ export class ScriptManager {
   /** Scripts that this node has loaded into all slots of a table, keyed by `tableId digest`. */
   private readonly loaded = new Set<string>();
   /**
-   * Scripts that this node has started to load, keyed like `loaded`. Loading is attempted only once, because
-   * the slots may have no space for the script.
+   * Scripts that this node has started to load, keyed like `loaded`. Loading is repeated only if a slot was
+   * unavailable, because the slots may have no space for the script.
    */
   private readonly loadAttempted = new Set<string>();
   /** The libraries that this node last copied to all slots, by table id. */
@@ -233,6 +233,7 @@ export class ScriptManager {
     const argv = [Buffer.from('SCRIPT'), Buffer.from('LOAD'), text];
     const replies = await this.sendToGroups(table, argv, (groups) => groups);
     if (replies.every((reply) => reply.kind === 'bulk')) this.loaded.add(name);
+    else if (replies.some(isTransientError)) this.loadAttempted.delete(name);
   }
 
   /**
@@ -292,6 +293,10 @@ function buildCall(name: string, text: Buffer, otherArgs: Args): Request | undef
  */
 function isError(reply: Reply, reason: ErrorKind): boolean {
   return reply.kind === 'error' && reply.why === reason;
+}
+
+function isTransientError(reply: Reply): boolean {
+  return reply.kind === 'error' && /^(CLUSTERDOWN|TRYAGAIN|UNCERTAIN) /.test(reply.text);
 }
 
 function digestOf(argv: Args): string {
