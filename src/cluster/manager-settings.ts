@@ -110,6 +110,8 @@ function leaderSettings() {
     adminTokenRequired: z
       .boolean()
       .default(false)
-      .describe('Require the cluster token for admin calls, even when listening on a loopback address.'),
+      .describe(
+        'Require the cluster token for admin calls, even when listening on a loopback address. PM does not start without a token.',
+      ),
   };
 }

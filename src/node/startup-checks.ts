@@ -4,13 +4,18 @@
  */
 import { join } from 'node:path';
 import { requireFreePort } from '../rpc/net/port-check.js';
-import { loadSecurityFromSettings, requireSafeListen } from '../rpc/security/credentials.js';
+import {
+  loadSecurityFromSettings,
+  requireAdminToken,
+  requireSafeListen,
+} from '../rpc/security/credentials.js';
 import { isLevelLocked } from '../storage/engine/level-lock.js';
 import type { NodeConfig } from './config/config.js';
 import { resolvePorts } from './disk/data-directory-check.js';
 
 export async function requirePorts(config: NodeConfig): Promise<void> {
   requireSafeListen(loadSecurityFromSettings(config), config.host, 'the peer port');
+  if (config.manager) requireAdminToken(config);
   await requireFreePorts(config);
 }
 

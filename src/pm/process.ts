@@ -8,7 +8,12 @@
 
 import { renewCertificate, startCertificateRenewal } from '../join/certificate-renewal.js';
 import { requireFreePort } from '../rpc/net/port-check.js';
-import { loadSecurityFromSettings, requireSafeListen, type Security } from '../rpc/security/credentials.js';
+import {
+  loadSecurityFromSettings,
+  requireAdminToken,
+  requireSafeListen,
+  type Security,
+} from '../rpc/security/credentials.js';
 import { watchSecretFiles } from '../rpc/security/secret-files.js';
 import { announcePmAddress } from '../rpc/services/topology-service.js';
 import { rejectIfDirectoryLocked } from '../runtime/directory-lock.js';
@@ -27,6 +32,7 @@ export async function startPm(config: PmConfig, notes: readonly string[] = []): 
   // Run these checks before opening the data directory.
   await rejectIfDirectoryLocked(dataDir);
   requireSafeListen(security, host, "PM's gRPC port");
+  requireAdminToken(config);
   await requireFreePort('the gRPC port', host, port);
   await requireFreePort('the HTTP port', host, config.httpPort ?? (port === 0 ? 0 : port + 1));
   const directory = await openProcessDirectory({ dataDir, logTo, logLevel, process: 'pm' });

@@ -3,11 +3,15 @@ import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import type { z } from 'zod';
 import { checkNodeConfig, checkPmConfig } from '../../src/cli/config/config-checks.js';
 import { createCa, issueCertificate } from '../../src/join/certificate-authority.js';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { DIRECTORY_FORMAT } from '../../src/node/identity/data-directory.js';
+import { requirePorts } from '../../src/node/startup-checks.js';
 import { LiveSettings } from '../../src/node/stats/live-settings.js';
+import { pmConfigSchema } from '../../src/pm/config.js';
+import { startPm } from '../../src/pm/process.js';
 import { loadConfig } from '../../src/runtime/config.js';
 import { parseDuration } from '../../src/runtime/config-parsing.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
@@ -57,6 +61,20 @@ test('a duration is converted to the unit of its setting', () => {
     [config.slowlogLogSlowerThan, config.timeout, config.logLevel, config.reads, config.poolBytes],
     [5000, 3600, 'warn', 'index', 1_181_116_006],
   );
+});
+
+test('every setting that is named after a unit of time accepts a duration', () => {
+  for (const schema of [nodeConfigSchema, pmConfigSchema]) {
+    const names = Object.keys(schema.shape).filter((key) =>
+      /(Micros|Ms|Seconds|Minutes|Hours|Days)$/.test(key),
+    );
+    assert.notDeepEqual(names, []);
+    const shape: Record<string, z.ZodType> = schema.shape;
+    assert.deepEqual(
+      names.filter((name) => shape[name]!.meta()?.unit === undefined),
+      [],
+    );
+  }
 });
 
 test('a duration is never rounded, and units are rejected where they do not apply', () => {
@@ -148,6 +166,21 @@ test('all problems are reported at once, and nothing is written', async (context
   ]);
   assert.match(warnings[0]!, /^TALUS_MAXMEMORY is ignored/);
   assert.deepEqual(readdirSync(directory), ['node.yaml']);
+});
+
+test('admin-token-required without a token is a problem, and keeps PM from starting', async (context) => {
+  const { directory: dataDir, write } = createFiles(context);
+  const flags = { dataDir, adminTokenRequired: 'true' };
+  const message = /admin-token-required is set, but there is no cluster token/;
+  const builtIn = { ...flags, manager: 'true' };
+  assertLines((await checkPmConfig({ flags }, NOW_MS)).problems, [message]);
+  assertLines((await checkNodeConfig({ flags: builtIn }, NOW_MS)).problems, [message]);
+  await assert.rejects(startPm(loadConfig(pmConfigSchema, { flags: { ...flags, port: '0' } })), message);
+  const nodeConfig = loadConfig(nodeConfigSchema, { flags: { ...builtIn, port: '0' } });
+  await assert.rejects(requirePorts(nodeConfig), message);
+  const clusterTokenFile = write('token', 'a-long-secret');
+  assertLines((await checkPmConfig({ flags: { ...flags, clusterTokenFile } }, NOW_MS)).problems, []);
+  assertLines((await checkNodeConfig({ flags }, NOW_MS)).problems, []);
 });
 
 test('an invalid value does not cause further problems through its default', async (context) => {

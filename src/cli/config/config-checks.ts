@@ -8,7 +8,7 @@ import { logConfigWarnings } from '../../node/config/config-warnings.js';
 import { readOwnDataDirectory } from '../../node/disk/data-directory-check.js';
 import { namedPorts } from '../../node/startup-checks.js';
 import { type PmConfig, pmConfigSchema } from '../../pm/config.js';
-import { isLoopback, loadSecurity } from '../../rpc/security/credentials.js';
+import { isLoopback, loadSecurity, requireAdminToken } from '../../rpc/security/credentials.js';
 import { type ConfigReport, type ConfigSources, inspectConfig, toKebabCase } from '../../runtime/config.js';
 import { type Log, silentLog } from '../../runtime/env.js';
 import { adviseOnRedisSetting } from '../../runtime/redis-settings.js';
@@ -82,6 +82,8 @@ function checkSharedSettings(
   new TlsFileChecker(config, nowMs, findings).check();
   try {
     loadSecurity({ clusterToken });
+    const runsPm = !('manager' in config) || config.manager;
+    if (runsPm && areValid(['clusterToken'])) requireAdminToken(config);
   } catch (error) {
     findings.problems.push((error as Error).message);
   }

@@ -181,6 +181,15 @@ export function requireSafeListen(security: Security, host: string, portName: st
   );
 }
 
+/** Throws if admin calls must present a token that does not exist, because every caller would be accepted. */
+export function requireAdminToken(settings: {
+  readonly adminTokenRequired: boolean;
+  readonly clusterToken?: string | undefined;
+}): void {
+  if (settings.adminTokenRequired && settings.clusterToken === undefined)
+    throw new Error('admin-token-required is set, but there is no cluster token: set cluster-token-file');
+}
+
 /**
  * Returns true for a loopback address or `localhost`. Other names are not resolved, because their addresses
  * may change after the check.
