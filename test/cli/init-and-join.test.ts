@@ -17,6 +17,7 @@ import { renderUnit } from '../../src/cli/setup/systemd-unit.js';
 import type { Overview, SessionView } from '../../src/pm/dashboard/wire.js';
 import { packageRoot, packageVersion } from '../../src/rpc/grpc/package-root.js';
 import { MEMBER_NAME } from '../../src/rpc/security/credentials.js';
+import { machineAdmin } from '../../testkit/local-nodes.js';
 import { NodeGroup } from '../../testkit/node-group.js';
 import { freePorts } from '../../testkit/ports.js';
 import { eventually } from '../../testkit/wait.js';
@@ -114,6 +115,13 @@ function requestDashboard(
       .end(body && JSON.stringify(body));
   });
 }
+
+test('the link to the dashboard uses HTTPS, because the login sends the cluster token', async (context) => {
+  const admin = machineAdmin(directoryOf('first'));
+  context.after(() => admin.close());
+  const { url } = await Reflect.get(admin, 'call').call(admin, 'GetBoard', {});
+  assert.match(url, /^https:\/\/127\.0\.0\.1:\d+\/board\/$/);
+});
 
 test('status and every dashboard show versions, certificate expiry dates and missing machines, also over TLS', async () => {
   const certificateExpiry = (name: string): number =>

@@ -53,7 +53,8 @@ const SECRET_BYTES = 24;
 export function createDashboardSite(options: DashboardSiteOptions): DashboardSite {
   const { config, env, security, manager, leadership, calls, service } = options;
   const host = (config.advertise ?? '').replace(/:\d+$/, '') || reachableHost(config.host);
-  const url = (): string => `http://${hostPort(host, site.httpPort)}/board/`;
+  const scheme = config.tlsCertFile === undefined ? 'http' : 'https';
+  const url = (): string => `${scheme}://${hostPort(host, site.httpPort)}/board/`;
   const handlers = {
     ...options.handlers,
     GetBoard: calls.unary('GetBoard', READ, () => ({ url: url() })),
