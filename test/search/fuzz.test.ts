@@ -17,6 +17,7 @@ test('a query that is too deep or too large is rejected', () => {
       (open) => [open.repeat(50_000), /nested more than 100 levels/] as const,
     ),
     ['stone '.repeat(10_001), /more than 10000 terms/],
+    ['@n:[1 2] '.repeat(10_001), /more than 10000 terms/],
     ['x|'.repeat(10_001), /more than 10000 terms/],
     [`"${'x '.repeat(10_001)}"`, /more than 10000 terms/],
     ['x'.repeat(2 ** 20 + 1), /longer than 1 MiB/],
@@ -28,6 +29,12 @@ test('a query that is too deep or too large is rejected', () => {
         (error) => error instanceof CommandError && message.test(error.message),
         text.slice(0, 20),
       );
+});
+
+test('a query may have 10,000 terms, however they are grouped', () => {
+  for (const term of ['stone', '(stone)', '-stone', '@words:stone', '"stone"', '@n:[1 2]'])
+    for (const separator of [' ', '|'])
+      assert.doesNotThrow(() => parse(Array(10_000).fill(term).join(separator), 2), term + separator);
 });
 
 test('a search with too many filters or fields is rejected', () =>

@@ -139,7 +139,10 @@ class Parser {
   private operand(scope: Scope): QueryNode | undefined {
     if (++this.depth > DEPTH_MAX)
       throw new CommandError(`The query is nested more than ${DEPTH_MAX} levels deep`);
+    const counted = this.operands;
     let node = this.primary(scope);
+    // Words count themselves, and a group counts as its contents.
+    if (this.operands === counted) this.countOperand();
     if (this.acceptAttributeArrow()) node = this.withAttributes(node);
     this.depth--;
     return node;
@@ -155,7 +158,6 @@ class Parser {
 
   private primary(scope: Scope): QueryNode | undefined {
     const { scanner } = this;
-    this.countOperand();
     const next = this.peek();
     if (next === '-' || next === '~') {
       scanner.at++;
