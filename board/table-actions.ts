@@ -26,8 +26,10 @@ export function createTable(): Action {
       ...passwordFields(true),
     ],
     submitLabel: 'Create',
-    command: ({ name, slots, mode }) =>
-      `talus table create ${name} --slots ${slots} --mode ${mode!.toLowerCase()}`,
+    command: ({ name, slots, replicas, mode, password }) =>
+      `talus table create ${name} --slots ${slots} --mode ${mode!.toLowerCase()}` +
+      (Number(replicas) > 0 ? ` --replicas ${replicas}` : '') +
+      (password ? ' --password-prompt' : ''),
     run: async (values) => {
       const { name, slots, replicas, mode } = values;
       const password = confirmedPassword(values);
@@ -102,7 +104,7 @@ function passwordFields(isOptional: boolean): readonly Field[] {
   return [
     {
       name: 'password',
-      label: isOptional ? 'Password (leave empty for no authentication)' : 'New password',
+      label: isOptional ? 'Password (optional)' : 'New password',
       kind: 'password',
       isOptional,
     },

@@ -121,7 +121,8 @@ test('a button asks for confirmation and then does the same as the command line'
   await tables.getByRole('button', { name: 'Create table…' }).click();
   await page.getByLabel('Name').fill('orders');
   await page.getByLabel('Slots').fill('2');
-  await page.getByText('talus table create orders --slots 2').waitFor();
+  await page.getByLabel('Replicas').selectOption('3');
+  await page.getByText('talus table create orders --slots 2 --mode quorum --replicas 3').waitFor();
   await page.getByRole('button', { name: 'Create', exact: true }).click();
   const row = tables.getByRole('row', { name: 'orders' });
   await row.getByRole('button', { name: 'Drop…' }).click();
