@@ -80,6 +80,23 @@ test('concurrent misses share engine reads, and each key is read once', async ()
   assert.deepEqual(harness.engineReads.slice(before), [32, 8]);
 });
 
+test('a failed load stops the process, unless its slot was closed meanwhile', async () => {
+  for (const isClosed of [false, true]) {
+    const harness = await PoolHarness.create();
+    const [name] = await harness.insertCold(1);
+    const { group, member } = harness;
+    const failures: (() => void)[] = [];
+    member.engine.getMany = () =>
+      new Promise((_, reject) => failures.push(() => reject(new Error('the engine is closed'))));
+    await harness.run('read', 'pipelined', [`get ${name}`]);
+    assert.equal(failures.length, 1);
+    if (isClosed) member.slot.close();
+    failures[0]!();
+    await group.clock.pass(0);
+    assert.equal(member.fatal.length, isClosed ? 0 : 1);
+  }
+});
+
 test('a backlog of small entries on uncached keys shares its engine reads', async () => {
   const harness = await PoolHarness.create();
   const cold = await harness.insertCold(100);
