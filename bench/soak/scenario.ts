@@ -11,7 +11,7 @@ import type { Machine } from './machine.js';
 import type { Workload } from './workload.js';
 
 /** A restart hides a leak, so the events take place in this first share of the run. */
-const EVENTS_SHARE = 0.4;
+const EVENTS_SHARE = 1 / 3;
 /** The load continues for at least this long after the last event, even if the events ran late. */
 const TAIL_MS_MIN = 15_000;
 
