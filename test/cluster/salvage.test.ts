@@ -1,7 +1,16 @@
 /** Tests of a real node that has the only copy of its data: how it runs with corruption, and `talus salvage`. */
 
 import assert from 'node:assert/strict';
-import { cpSync, readFileSync, renameSync, rmSync, statSync, truncateSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { after, before, beforeEach, test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
@@ -125,6 +134,22 @@ test('a flipped bit in a deleted value costs nothing, and a running node cannot 
   const { code, stderr } = await runTalus('salvage', directory);
   assert.match(stderr, /is in use by/);
   assert.equal(code, 1);
+});
+
+test('salvage does not copy the other nodes of a machine, and says that they must stay', async (context) => {
+  const [sibling, output] = [join(cluster.directory, 'sibling'), join(cluster.directory, 'first-node')];
+  context.after(() => rmSync(output, { recursive: true, force: true }));
+  cpSync(directory, sibling, { recursive: true });
+  mkdirSync(join(directory, 'nodes'));
+  renameSync(sibling, join(directory, 'nodes', '2'));
+  for (const flags of [[], ['--json']]) {
+    rmSync(output, { recursive: true, force: true });
+    const { code, stdout, stderr } = await runTalus('salvage', directory, '--output', output, ...flags);
+    assert.equal(code, 0, stderr);
+    assert.ok(existsSync(join(output, 'identity.json')));
+    assert.ok(!existsSync(join(output, 'nodes')));
+    assert.match(flags.length === 0 ? stdout : stderr, /Leave \S+\/nodes in place/);
+  }
 });
 
 test('a flipped bit in a live value fails only that key, and stops a backup', async () => {

@@ -10,7 +10,7 @@ import { readdir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { LOCAL_NODES_MAX, type NodeConfig } from '../../node/config/config.js';
 import { resolvePorts } from '../../node/disk/data-directory-check.js';
-import { IDENTITY_FILE, type Identity } from '../../node/identity/data-directory.js';
+import { IDENTITY_FILE, type Identity, LOCAL_NODES_DIRECTORY } from '../../node/identity/data-directory.js';
 import { namedPorts } from '../../node/startup-checks.js';
 import { requireFreePort } from '../../rpc/net/port-check.js';
 import { writePrivateFile } from './config-file.js';
@@ -35,7 +35,7 @@ export function parseNodeCount(text: string): number {
 
 /** Returns the directory that contains the supervisor's files and the directories of nodes 2 and up. */
 export function supervisorDirectory({ dataDir }: NodeConfig): string {
-  return resolve(dataDir, 'nodes');
+  return resolve(dataDir, LOCAL_NODES_DIRECTORY);
 }
 
 export function localNodeDirectory(config: NodeConfig, number: number): string {

@@ -1,7 +1,10 @@
 /** Implements `talus salvage`, which recovers the readable data of a stopped node (`node/salvage/salvage.ts`). */
 
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Command } from 'commander';
+import { LOCAL_NODES_DIRECTORY } from '../../node/identity/data-directory.js';
 import type { Assignment } from '../../node/salvage/inventory.js';
 import {
   hasLosses,
@@ -62,8 +65,10 @@ async function runSalvage(directory: string, { json, ...options }: Options): Pro
   const summary = await salvage(env, { directory, ...options }, { onKey, onRead }).finally(() =>
     progress.clear(),
   );
+  const nextStep = formatNextStep(directory, options.output);
   if (json) await print(`${findings === 0 ? '{"keys":[' : ''}],\n${JSON.stringify(summary).slice(1)}\n`);
-  else await print(`${[...formatSummary(summary), formatNextStep(directory, options.output)].join('\n')}\n`);
+  else await print(`${[...formatSummary(summary), nextStep].join('\n')}\n`);
+  if (json && options.output !== undefined && hasOtherNodes(directory)) process.stderr.write(`${nextStep}\n`);
   if (summary.slots.some(hasLosses) || summary.unassigned.length > 0) process.exitCode = LOSS_EXIT_CODE;
 }
 
@@ -95,8 +100,14 @@ function* formatSlot({
     yield '  it will be rebuilt from the other replicas; if they are permanently lost, add --unsafe';
 }
 
+function hasOtherNodes(directory: string): boolean {
+  return existsSync(join(directory, LOCAL_NODES_DIRECTORY));
+}
+
 function formatNextStep(directory: string, output: string | undefined): string {
-  return output === undefined
-    ? 'Nothing was changed. To write the readable data to a new data-dir, add --output <dir>.'
+  if (output === undefined)
+    return 'Nothing was changed. To write the readable data to a new data-dir, add --output <dir>.';
+  return hasOtherNodes(directory)
+    ? `Wrote ${output}. Leave ${join(directory, LOCAL_NODES_DIRECTORY)} in place: it holds this machine's other nodes, which were not copied. Move everything else out of ${directory}, move the contents of the new directory into it, and start the node.`
     : `Wrote ${output}. Move ${directory} away, put the new directory in its place, and start the node.`;
 }

@@ -26,6 +26,8 @@ export const IDENTITY_FILE = 'identity.json';
 export const BOOT_FILE = 'boot.json';
 export const TOPOLOGY_FILE = 'topology.json';
 export const TOPOLOGY_CHANGES_DIRECTORY = 'topology-changes';
+/** On a machine that runs several nodes, the first node's directory holds the others' in this subdirectory. */
+export const LOCAL_NODES_DIRECTORY = 'nodes';
 
 export interface Identity {
   readonly clusterId: string;

@@ -17,7 +17,7 @@ import { openLevelEngine } from '../../storage/engine/level-engine.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { VALUE_LOG_SETTINGS } from '../../storage/values/options.js';
 import { openValueLogEngine } from '../../storage/values/value-log-engine.js';
-import { BOOT_FILE, IDENTITY_FILE } from '../identity/data-directory.js';
+import { BOOT_FILE, IDENTITY_FILE, LOCAL_NODES_DIRECTORY } from '../identity/data-directory.js';
 import { readJson, writeJson } from '../identity/json-files.js';
 import { RunHistory, readBootFileId } from '../identity/run-history.js';
 import { CORRUPTION_FILE, type CorruptionRecord } from '../replicas/corrupt-replicas.js';
@@ -82,6 +82,8 @@ export class SalvageOutput {
     if (this.quarantined.length > 0) await writeJson(to, CORRUPTION_FILE, this.quarantined);
     for (const name of await readdir(original)) {
       if (NOT_COPIED.test(name) || name === IDENTITY_FILE || name === CORRUPTION_FILE) continue;
+      // The machine's other nodes are not locked, so a copy of them could be torn or outdated.
+      if (name === LOCAL_NODES_DIRECTORY) continue;
       await cp(join(original, name), join(directory, name), { recursive: true, dereference: true });
       await syncTree(join(directory, name));
     }
