@@ -37,9 +37,10 @@ export interface TopologyChange {
   readonly tableChanges?: readonly TableChange[];
   /** Used only below `TABLE_CHANGES_LEVEL`. */
   readonly groups: readonly GroupChange[];
-  /** This list and the next two are sent in full when they change, and are absent otherwise. */
+  /** This list and the next three are sent in full when they change, and are absent otherwise. */
   readonly droppedTableIds?: readonly number[];
   readonly removedNodeIds?: readonly number[];
+  readonly drainingNodeIds?: readonly number[];
   readonly users?: readonly UserInfo[];
 }
 
@@ -50,7 +51,7 @@ export interface GroupChange {
   readonly group: GroupInfo;
 }
 
-const LISTS = ['droppedTableIds', 'removedNodeIds', 'users'] as const;
+const LISTS = ['droppedTableIds', 'removedNodeIds', 'drainingNodeIds', 'users'] as const;
 
 export function diffTopology(before: Topology, after: Topology): TopologyChange {
   const tables = new Map(before.tables.map((table) => [table.tableId, table]));

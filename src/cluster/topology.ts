@@ -39,6 +39,8 @@ export interface Topology {
   readonly featureLevel?: number;
   /** Nodes that an operator has permanently removed. Other nodes ignore them if they come back. */
   readonly removedNodeIds?: readonly number[];
+  /** Nodes that receive no new replicas. Only `talus pm recover` uses this list, and older versions drop it. */
+  readonly drainingNodeIds?: readonly number[];
   /** Users created by `ACL SETUSER`. If absent, the only users are the table owners. */
   readonly users?: readonly UserInfo[];
 }

@@ -14,13 +14,14 @@
 
 import { DATABASES_MAX } from '../cluster/databases.js';
 import { FEATURE_LEVEL } from '../cluster/features.js';
-import { desiredMembers, INCARNATION_MAX } from '../cluster/group-members.js';
+import { desiredMembers, desiredNodeIds, INCARNATION_MAX } from '../cluster/group-members.js';
 import { isManagerTable, managerTable, userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, Topology } from '../cluster/topology.js';
 import { maxOf } from '../util/lists.js';
 import { reservedState } from './migration/destination.js';
 import { slotMigrationId } from './migration/migration-state.js';
 import { emptyState, MODEL_VERSION, type NodeRecord, type State } from './model.js';
+import type { Operation } from './operations/operation.js';
 
 /** The epoch of a new cluster's topology, before any PM has written to it. */
 const FIRST_EPOCH = 1;
@@ -109,6 +110,7 @@ export function buildRecoveredState(topology: Topology, commitId: string, nowMs:
     featureLevel,
     droppedTableIds = [],
     removedNodeIds = [],
+    drainingNodeIds = [],
     users = [],
   } = topology;
   const groups = tables.flatMap((table) => table.groups);
@@ -117,6 +119,7 @@ export function buildRecoveredState(topology: Topology, commitId: string, nowMs:
     ...desiredMembers(group).map(({ nodeId }) => nodeId),
   ];
   const nodeIds = [...nodes.map(({ nodeId }) => nodeId), ...removedNodeIds, ...groups.flatMap(memberNodeIds)];
+  const operations = unfinishedDrains(drainingNodeIds, groups, nowMs);
   return {
     cluster: {
       version: MODEL_VERSION,
@@ -126,20 +129,49 @@ export function buildRecoveredState(topology: Topology, commitId: string, nowMs:
       nextTableId: largest([...tables.map(({ tableId }) => tableId), ...droppedTableIds]) + IDS_SKIPPED,
       nextGroupId: largest(groups.map(({ groupId }) => groupId)) + GROUP_IDS_SKIPPED,
       ...(droppedTableIds.length > 0 && { droppedTableIds }),
+      ...(operations.length > 0 && { nextOperationId: operations.length + 1 }),
       commitId,
     },
     // Each node supplies its registration key and feature level the next time it registers
     // (`pm/nodes/registration.ts`).
     nodes: nodes.map(
-      (node): NodeRecord => ({ ...node, registrationKey: '', ...(featureLevel && { featureLevel }) }),
+      (node): NodeRecord => ({
+        ...node,
+        registrationKey: '',
+        ...(featureLevel && { featureLevel }),
+        ...(drainingNodeIds.includes(node.nodeId) && { draining: true }),
+      }),
     ),
     removedNodes: removedNodeIds.map((nodeId) => {
       return { nodeId, name: 'its name is lost', registrationKey: '', removedAtMs: nowMs };
     }),
     tables: tables.map((table) => ({ ...table, groups: table.groups.map(withLaterIncarnations) })),
     users,
-    operations: [],
+    operations,
   };
+}
+
+/** Returns a new operation for each draining node that still has replicas. */
+function unfinishedDrains(
+  nodeIds: readonly number[],
+  groups: readonly GroupInfo[],
+  nowMs: number,
+): readonly Operation[] {
+  return nodeIds
+    .map((nodeId) => ({
+      nodeId,
+      copies: groups.filter((group) => desiredNodeIds(group).includes(nodeId)).length,
+    }))
+    .filter(({ copies }) => copies > 0)
+    .map(
+      (drain, at): Operation => ({
+        ...drain,
+        id: at + 1,
+        kind: 'drain',
+        state: 'running',
+        startedAtMs: nowMs,
+      }),
+    );
 }
 
 /**

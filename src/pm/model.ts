@@ -353,6 +353,7 @@ function versionFor({ move, changeCounts }: ClusterRecord, tables: readonly Tabl
 
 /** Returns the part of the metadata that is published to the nodes. */
 export function buildTopology(state: State): Topology {
+  const drainingNodeIds = state.nodes.filter(({ draining }) => draining).map(({ nodeId }) => nodeId);
   return {
     clusterId: state.cluster.clusterId,
     epoch: state.cluster.epoch,
@@ -361,6 +362,7 @@ export function buildTopology(state: State): Topology {
     tables: state.tables,
     ...(state.cluster.droppedTableIds && { droppedTableIds: state.cluster.droppedTableIds }),
     ...(state.removedNodes.length > 0 && { removedNodeIds: state.removedNodes.map(({ nodeId }) => nodeId) }),
+    ...(drainingNodeIds.length > 0 && { drainingNodeIds }),
     ...(state.users.length > 0 && { users: state.users }),
   };
 }

@@ -7,8 +7,21 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { desiredMembers, desiredNodeIds, hasMember } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
+import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-change.js';
+import { buildRecoveredState } from '../../src/pm/initial-metadata.js';
 import type { Operation } from '../../src/pm/operations/operation.js';
-import { type HarnessNode, type HarnessPm, type NodeOptions, PmHarness } from './pm-harness.js';
+import { writeMetadata } from '../../src/pm/recover-metadata.js';
+import { decodeTopologyChange, encodeTopologyChange } from '../../src/rpc/placement/topology-change-wire.js';
+import { decodeTopology, encodeTopology } from '../../src/rpc/placement/topology-wire.js';
+import { SimMetadata } from '../sim/sim-metadata-store.js';
+import {
+  address,
+  type HarnessNode,
+  type HarnessPm,
+  type NodeOptions,
+  PmHarness,
+  registrationKey,
+} from './pm-harness.js';
 import { rejection } from './rejection.js';
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'];
@@ -105,6 +118,48 @@ test('a drained node gives up all its replicas a few at a time and receives no n
   assert.equal(cluster.operations[0]!.state, 'done');
   await clock.settle(manager.createTable({ name: 'new', slots: 8, mode: 'quorum' }));
   assert.equal(cluster.counts()[0], 0);
+});
+
+test('drains survive the loss of the metadata, and an unfinished one continues', async () => {
+  const cluster = await Cluster.start();
+  const { harness, pm: lost } = cluster;
+  const { clock } = harness;
+  const before = lost.manager.topology!;
+  for (const name of ['d', 'e']) await clock.settle(lost.manager.operations.drain(name));
+  await clock.settle(lost.manager.operations.activate('d'));
+  await clock.settle(lost.manager.operations.drain('a'));
+  lost.crash();
+  // The topology reaches a node as a change, and is then fetched in full.
+  const change = decodeTopologyChange(encodeTopologyChange(diffTopology(before, lost.manager.topology!)));
+  const topology = decodeTopology(encodeTopology(applyTopologyChange(before, change)));
+  assert.ok(cluster.counts()[0]! > 0);
+
+  const { env } = clock.env(99);
+  const metadata = new SimMetadata(env);
+  await clock.settle(writeMetadata(metadata.connect(env), buildRecoveredState(topology, 'commit', 0)));
+  cluster.pm = await harness.pm('pm-2:9300', 3, undefined, undefined, { metadata });
+  const { manager } = cluster.pm;
+  for (const [at, name] of NAMES.entries()) {
+    const identity = {
+      nodeId: at + 1,
+      clusterId: topology.clusterId,
+      registrationKey: registrationKey(name),
+    };
+    await clock.settle(manager.register({ ...identity, address: address(name, 7000 + 10 * at) }));
+    manager.openSession(cluster.nodes[at]!, topology.clusterId, registrationKey(name));
+  }
+  await cluster.pass(60);
+  assert.deepEqual(cluster.counts(), [0, 16, 16, 16, 0]);
+  await clock.settle(manager.createTable({ name: 'new', slots: 8, mode: 'quorum' }));
+  assert.deepEqual(cluster.counts(), [0, 24, 24, 24, 0]);
+  await clock.settle(manager.operations.drain('e'));
+  assert.deepEqual(
+    cluster.operations.map(({ id, nodeId }) => [id, nodeId]),
+    [
+      [1, 1],
+      [2, 5],
+    ],
+  );
 });
 
 test('replicas of many small tables move with the same concurrency as those of one large table', async () => {

@@ -193,7 +193,7 @@ function newestCatalog(plans: readonly TablePlan[]): Catalog {
 }
 
 function singleNodeTopology({ cluster }: Catalog, tables: readonly TableInfo[], clusterId: string): Topology {
-  const { removedNodeIds: _, nodes, droppedTableIds = [], ...rest } = cluster;
+  const { removedNodeIds: _, drainingNodeIds: _draining, nodes, droppedTableIds = [], ...rest } = cluster;
   const { boot: _boot, registeredEpoch: _epoch, machine: _machine, ...node } = nodes[0]!;
   return {
     ...rest,

@@ -29,7 +29,7 @@ import {
 } from './topology-wire.js';
 
 export function encodeTopologyChange(change: TopologyChange): WireTopologyChange {
-  const { droppedTableIds, removedNodeIds, users } = change;
+  const { droppedTableIds, removedNodeIds, drainingNodeIds, users } = change;
   return {
     fromEpoch: change.fromEpoch,
     epoch: change.epoch,
@@ -42,12 +42,13 @@ export function encodeTopologyChange(change: TopologyChange): WireTopologyChange
     groups: change.groups.map(({ group, ...slotRef }) => ({ ...slotRef, group: encodeGroup(group) })),
     droppedTables: droppedTableIds ? { ids: droppedTableIds } : null,
     removedNodes: removedNodeIds ? { ids: removedNodeIds } : null,
+    drainingNodes: drainingNodeIds ? { ids: drainingNodeIds } : null,
     userList: users ? { users: users.map(encodeUser) } : null,
   };
 }
 
 export function decodeTopologyChange(wire: WireTopologyChange): TopologyChange {
-  const { droppedTables, removedNodes, userList } = wire;
+  const { droppedTables, removedNodes, drainingNodes, userList } = wire;
   return {
     fromEpoch: toSmi(wire.fromEpoch),
     epoch: toSmi(wire.epoch),
@@ -63,6 +64,7 @@ export function decodeTopologyChange(wire: WireTopologyChange): TopologyChange {
     })),
     ...(droppedTables && { droppedTableIds: droppedTables.ids.map(toSmi) }),
     ...(removedNodes && { removedNodeIds: removedNodes.ids.map(toSmi) }),
+    ...(drainingNodes && { drainingNodeIds: drainingNodes.ids.map(toSmi) }),
     ...(userList && { users: userList.users.map(decodeUser) }),
   };
 }

@@ -59,6 +59,7 @@ export function encodeTopology(topology: Topology): WireTopology {
     droppedTableIds: topology.droppedTableIds ?? [],
     featureLevel: topology.featureLevel ?? 0,
     removedNodeIds: topology.removedNodeIds ?? [],
+    drainingNodeIds: topology.drainingNodeIds ?? [],
     users: (topology.users ?? []).map(encodeUser),
   };
 }
@@ -72,6 +73,7 @@ export function decodeTopology(wire: WireTopology): Topology {
     ...(wire.droppedTableIds.length > 0 && { droppedTableIds: wire.droppedTableIds.map(toSmi) }),
     ...(wire.featureLevel > 0 && { featureLevel: wire.featureLevel }),
     ...(wire.removedNodeIds.length > 0 && { removedNodeIds: wire.removedNodeIds.map(toSmi) }),
+    ...(wire.drainingNodeIds.length > 0 && { drainingNodeIds: wire.drainingNodeIds.map(toSmi) }),
     ...(wire.users.length > 0 && { users: wire.users.map(decodeUser) }),
   };
 }
