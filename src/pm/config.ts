@@ -28,7 +28,7 @@ export const pmConfigSchema = z.object({
     .regex(ADDRESS_PATTERN, 'host:port')
     .optional()
     .describe(
-      'Address (host:port) that other PMs use to reach this PM. Defaults to the values of host and port.',
+      'Address (host:port) that other PMs use to reach this PM, and to which they redirect callers. Defaults to host and port, with 127.0.0.1 in place of a wildcard host.',
     ),
   metadata: z
     .string()

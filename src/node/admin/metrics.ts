@@ -168,8 +168,12 @@ function snapshotMetrics(metric: AddMetric, node: Node): void {
     'Number of incoming and outgoing snapshots that failed',
     () => snapshots().failed,
   );
-  metric('snapshot_sent_bytes_total', 'Bytes of snapshot data sent', () => snapshots().sentBytes);
-  metric('snapshot_received_bytes_total', 'Bytes of snapshot data received', () => snapshots().receivedBytes);
+  metric('snapshot_sent_bytes_total', 'Bytes sent in snapshots that have ended', () => snapshots().sentBytes);
+  metric(
+    'snapshot_received_bytes_total',
+    'Bytes received in snapshots that have ended',
+    () => snapshots().receivedBytes,
+  );
 }
 
 /**
@@ -196,7 +200,7 @@ function healthMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'manager_ports_unreachable',
-    'Number of reachable nodes whose manager port does not accept connections from this node',
+    'Number of reachable nodes that store the PM metadata, but whose manager port does not accept connections from this node',
     () => node.health.blockedManagerNodeIds.length,
   );
   metric(
@@ -334,7 +338,7 @@ function lostWriteMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'async_writes_cut_total',
-    'Number of lost writes to async tables, in slots led by this node',
+    'Number of writes to async tables that this node accepted as leader and that were then lost',
     () => lostWriteStats.writes,
   );
   metric(

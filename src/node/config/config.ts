@@ -193,10 +193,10 @@ export const nodeConfigSchema = z.object({
       'Maximum number of concurrent client connections, on all client ports combined. Can be changed with CONFIG SET.',
     ),
   electionTimeoutMs: ms(100, 1000).describe(
-    'Raft election timeout. A follower starts an election if it does not hear from the leader within a randomized timeout of one to two times this value.',
+    'Raft election timeout. A follower starts an election if it does not hear from the leader within a randomized timeout of one to two times this value. It does so sooner after a restart, or if it detects that the leader is down.',
   ),
   heartbeatMs: ms(10, 100).describe(
-    'Interval between the Raft heartbeats that a leader sends to its followers.',
+    'Interval between the Raft heartbeats that a leader sends. While all followers respond, each heartbeat may go to only half of them, in turn.',
   ),
   leaseMs: ms(10, 300).describe(
     'Duration of the leader lease. After acknowledging a heartbeat, a follower does not vote for another candidate for this long, except in a leadership transfer.',
@@ -247,7 +247,7 @@ export const nodeConfigSchema = z.object({
     'The leader of a slot stops sending log entries to a follower while this many bytes are unacknowledged.',
   ),
   logMemoryBytesMax: bytes(1024, 16 * MIB).describe(
-    'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger. Small entries use about twice as much memory as is counted toward this limit.',
+    'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger.',
   ),
   logTailBytes: bytes(1024, 512 * MIB).describe(
     'Maximum size of the applied log entries that are retained on disk for lagging followers, divided equally among the slots on the node. Entries are deleted sooner if no follower or backup needs them.',
@@ -264,7 +264,7 @@ export const nodeConfigSchema = z.object({
     'Maximum size of the log entries that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split. Unless disk space is low, the size of the snapshot is added to this limit.',
   ),
   snapshotBytesPerSecond: bytes(MIB, 64 * MIB).describe(
-    'Rate limit for all Raft snapshots that this node sends, combined. Can be changed with CONFIG SET.',
+    'Rate limit for all Raft snapshots that this node sends, combined. The same limit applies separately to the snapshots that backups read. Can be changed with CONFIG SET.',
   ),
   snapshotTransfersMax: z
     .int()
@@ -288,7 +288,7 @@ export const nodeConfigSchema = z.object({
   binlogBytesMax: bytes(MIB, 1024 * MIB).describe(
     'Binlog size above which the node forces checkpoints and rewrites retained entries to delete old segments. Below this size, needed entries are rewritten only if disk space is low or a segment is corrupt. This is a threshold, not a hard limit.',
   ),
-  segmentBytes: bytes(64 * 1024, 64 * MIB).describe('Size of each binlog segment file.'),
+  segmentBytes: bytes(64 * 1024, 64 * MIB).describe('Size at which the binlog starts a new segment file.'),
   freeBytesMin: bytes(0, 256 * MIB).describe(
     'Minimum free disk space. A slot rejects writes that may need more space unless a majority of its nodes have this much. It rejects all writes unless both the leader and a majority have half this much.',
   ),
@@ -343,7 +343,7 @@ export const nodeConfigSchema = z.object({
     .regex(/^[Ag$lshzxetdnKEm]*$/, 'a combination of the characters Ag$lshzxeKEtmdn')
     .default('')
     .describe(
-      'Classes of keyspace events to publish, using the same flag characters as Redis. An empty value disables notifications. CONFIG SET changes it for the whole cluster.',
+      'Classes of keyspace events to publish, using these flag characters of Redis: Ag$lshzxeKEtmdn. An empty value disables notifications. CONFIG SET changes it for the whole cluster.',
     ),
   trackingTableMaxKeys: z
     .int()
