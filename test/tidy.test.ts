@@ -266,6 +266,18 @@ test('deterministic code uses no clock, random source, timer or Node.js module',
   assert.deepEqual(wrong, []);
 });
 
+test('commands and search expressions use no Math function whose precision depends on the engine', () => {
+  const approximated =
+    /\bMath\.(?:pow|exp|expm1|log|log2|log10|log1p|cbrt|hypot|a?(?:sin|cos|tan)h?|atan2)(?![\w`])/;
+  const wrong = sources.filter(
+    ({ path, text }) => /^(?:commands|search\/aggregate)\//.test(path) && approximated.test(text),
+  );
+  assert.deepEqual(
+    wrong.map(({ path }) => path),
+    [],
+  );
+});
+
 test('the node dispatches on command specs, never on command names', () => {
   const asks =
     /(?:switch \(|\.has\(|\.includes\()[\w.]*spec\??\.name\)|spec\??\.name(?:\.\w+With| [!=]==)|isWord\(arg(?:s|v)\[0\]/;

@@ -5,6 +5,7 @@ import type { QueryText } from '../messages.js';
 import { removeEscapes, Scanner } from '../query/scanner.js';
 import type { Meter } from './budget.js';
 import { FUNCTIONS } from './functions.js';
+import { pow } from './portable-math.js';
 import { compareValues, isTrue, numberOf, type Row, sizeOf, type Value } from './values.js';
 
 const EXPRESSION_BYTES_MAX = 64 * 1024;
@@ -13,6 +14,7 @@ const OPERANDS_MAX = 1000;
 
 type Evaluate = (row: Row, budget: Meter) => Value;
 type Operator = (left: Evaluate, right: Evaluate) => Evaluate;
+type Operators = readonly (readonly [token: string, precedence: number, operator: Operator])[];
 
 export interface Expression {
   readonly evaluate: Evaluate;
@@ -49,16 +51,18 @@ function isEqual(a: Value, b: Value): boolean {
 }
 
 /** Unlike `**`, it follows C for the bases 1 and -1. */
-function power(base: number, exponent: number): number {
-  return base === 1 || (base === -1 && Math.abs(exponent) === Number.POSITIVE_INFINITY)
-    ? 1
-    : base ** exponent;
+function power(raise: (base: number, exponent: number) => number): Operator {
+  return arithmetic((base, exponent) =>
+    base === 1 || (base === -1 && Math.abs(exponent) === Number.POSITIVE_INFINITY)
+      ? 1
+      : raise(base, exponent),
+  );
 }
 
 const NOT_PRECEDENCE = 3;
 const POWER_PRECEDENCE = 7;
 /** A token comes before any token that is its prefix. */
-const OPERATORS: readonly (readonly [token: string, precedence: number, operator: Operator])[] = [
+const OPERATORS: Operators = [
   [
     '||',
     1,
@@ -81,13 +85,24 @@ const OPERATORS: readonly (readonly [token: string, precedence: number, operator
   // As in Redis, a division by zero is never infinite.
   ['/', 6, arithmetic((a, b) => (b === 0 ? Number.NaN : a / b))],
   ['%', 6, arithmetic((a, b) => a % b)],
-  ['^', POWER_PRECEDENCE, arithmetic(power)],
 ];
+/** The last digit of `**` depends on the version of Node.js, but `pow` is too slow for every row of a query. */
+const QUERY_OPERATORS: Operators = [...OPERATORS, ['^', POWER_PRECEDENCE, power((a, b) => a ** b)]];
+const INDEX_OPERATORS: Operators = [...OPERATORS, ['^', POWER_PRECEDENCE, power(pow)]];
 
 export function compileExpression(text: string, params: QueryText['params']): Expression {
+  return compile(text, params, QUERY_OPERATORS);
+}
+
+/** Compiles the FILTER of FT.CREATE, which has the same result on every replica. */
+export function compileIndexFilter(text: string): Expression {
+  return compile(text, [], INDEX_OPERATORS);
+}
+
+function compile(text: string, params: QueryText['params'], operators: Operators): Expression {
   if (text.length > EXPRESSION_BYTES_MAX) throw new CommandError('The expression is longer than 64 KiB');
   const scanner = new Scanner(text, new Map(params));
-  const compiler = new Compiler(scanner);
+  const compiler = new Compiler(scanner, operators);
   const evaluate = compiler.expression();
   if (scanner.peek() !== '') throw scanner.syntaxError();
   return { evaluate, properties: [...compiler.properties] };
@@ -107,7 +122,10 @@ class Compiler {
   private depth = 0;
   private operands = 0;
 
-  constructor(private readonly scanner: Scanner) {}
+  constructor(
+    private readonly scanner: Scanner,
+    private readonly operators: Operators,
+  ) {}
 
   expression(precedenceMin = 0): Evaluate {
     const { scanner } = this;
@@ -117,7 +135,7 @@ class Compiler {
       throw new CommandError(`The expression has more than ${OPERANDS_MAX} terms`);
     let left = metered(this.operand());
     for (;;) {
-      const found = OPERATORS.find(([token]) => scanner.startsWith(token));
+      const found = this.operators.find(([token]) => scanner.startsWith(token));
       if (found === undefined || found[1] < precedenceMin) break;
       const [token, precedence, operator] = found;
       scanner.expect(token);

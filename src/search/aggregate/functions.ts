@@ -2,7 +2,8 @@
 
 import { CommandError } from '../../commands/core/command-spec.js';
 import { distanceM, type GeoPoint } from '../../commands/geo/sphere.js';
-import { fromUtf8, toUtf8 } from '../arguments.js';
+import { upperCase } from '../../util/letter-case.js';
+import { fromUtf8, isAscii, toUtf8 } from '../arguments.js';
 import { parsePoint } from '../index/field-values.js';
 import { foldCase } from '../index/tokenizer.js';
 import type { Meter } from './budget.js';
@@ -14,6 +15,7 @@ import {
   parseTime,
   SECONDS_PER_DAY,
 } from './calendar.js';
+import { exp, log, log2 } from './portable-math.js';
 import { isTrue, numberOf, textOf, type Value } from './values.js';
 
 const TIME_FORMAT_LENGTH_MAX = 1024;
@@ -60,9 +62,10 @@ function ofStrings(
   return [count, count, call];
 }
 
-function upperCase(bytes: string): string {
+function upper(bytes: string): string {
+  if (isAscii(bytes)) return bytes.toUpperCase();
   const text = toUtf8(bytes);
-  if (!text.includes('\ufffd')) return fromUtf8(text.toUpperCase());
+  if (!text.includes('\ufffd')) return fromUtf8(upperCase(text));
   return bytes.replace(/[a-z]+/g, (letters) => letters.toUpperCase());
 }
 
@@ -155,12 +158,12 @@ export const FUNCTIONS: ReadonlyMap<string, ExpressionFunction> = new Map(
     abs: ofNumber(Math.abs),
     ceil: ofNumber(Math.ceil),
     floor: ofNumber(Math.floor),
-    exp: ofNumber(Math.exp),
-    log: ofNumber(Math.log),
-    log2: ofNumber(Math.log2),
+    exp: ofNumber(exp),
+    log: ofNumber(log),
+    log2: ofNumber(log2),
     sqrt: ofNumber(Math.sqrt),
     lower: ofText(foldCase),
-    upper: ofText(upperCase),
+    upper: ofText(upper),
     strlen: ofStrings('strlen', 1, (text) => text.length),
     startswith: ofStrings('startswith', 2, (text, prefix) => Number(text.startsWith(prefix))),
     contains: ofStrings('contains', 2, countOccurrences),

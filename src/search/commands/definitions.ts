@@ -2,7 +2,7 @@
 
 import { CommandError } from '../../commands/core/command-spec.js';
 import { latin1, OK, type Reply } from '../../resp/reply.js';
-import { compileExpression } from '../aggregate/expression.js';
+import { compileIndexFilter } from '../aggregate/expression.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator } from '../coordinator.js';
 import { type Catalog, findIndex } from '../index/catalog.js';
@@ -58,7 +58,7 @@ export async function alter(coordinator: Coordinator, input: ArgumentReader): Pr
 function checkFeatures({ table }: Coordinator, { rules, fields }: NewIndex): void {
   if (fields.some(({ type }) => type === 'GEOSHAPE')) table.requireOption('GEOSHAPE');
   if (rules !== undefined) table.requireOption('FILTER, LANGUAGE_FIELD, SCORE_FIELD or PAYLOAD_FIELD');
-  if (rules?.filter !== undefined) compileExpression(rules.filter, []);
+  if (rules?.filter !== undefined) compileIndexFilter(rules.filter);
 }
 
 export function checkSize(catalog: Catalog): Catalog {

@@ -2,7 +2,7 @@
 
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Meter } from '../aggregate/budget.js';
-import { compileExpression, type Expression } from '../aggregate/expression.js';
+import { compileIndexFilter, type Expression } from '../aggregate/expression.js';
 import { isTrue, type Value } from '../aggregate/values.js';
 import { parseNumber } from '../arguments.js';
 import { type IndexDefinition, LANGUAGES } from '../index/definition.js';
@@ -33,7 +33,7 @@ export function overridesOf({ rules }: IndexDefinition, document: Document): Ove
 export function passesFilter(index: IndexDefinition, key: string, document: Document): boolean {
   const filter = index.rules?.filter;
   if (filter === undefined) return true;
-  if (!compiled.has(index)) compiled.set(index, compileExpression(filter, []));
+  if (!compiled.has(index)) compiled.set(index, compileIndexFilter(filter));
   const { properties, evaluate } = compiled.get(index)!;
   const row = new Map(
     properties.map((name) => [name, name === '__key' ? key : propertyOf(index, document, name)]),
