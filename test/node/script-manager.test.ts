@@ -109,6 +109,29 @@ test('a library is available in all slots when FUNCTION LOAD returns', async () 
   );
 });
 
+test('a change of the libraries in a transaction has reached all slots when EXEC returns', async () => {
+  const client = new SessionHarness(TABLE).connect();
+  const callAll = () => client.send(...KEYS.map((key) => `FCALL f 1 ${key}`));
+  const repeated = (reply: string) => KEYS.map(() => reply).join('|');
+  await client.send(`FUNCTION LOAD "${LIBRARY}"`);
+  const replace = `FUNCTION LOAD REPLACE "${LIBRARY.replace('incr', 'decr')}"`;
+  assert.equal(await client.send('MULTI', replace, 'EXEC'), '+OK|+QUEUED|*1|$3|lib');
+  assert.equal(await callAll(), repeated(':-1'));
+  assert.equal(await client.send('MULTI', 'FUNCTION DELETE lib', 'EXEC'), '+OK|+QUEUED|*1|+OK');
+  assert.equal(await callAll(), repeated('-ERR Function not found'));
+});
+
+test('SCRIPT EXISTS and SCRIPT FLUSH in a transaction cover the scripts that the node has cached', async () => {
+  const client = new SessionHarness(table(0, 'default', 1)).connect();
+  await client.send(`EVAL "${SCRIPT}" 1 a`);
+  const exists = `SCRIPT EXISTS ${DIGEST}`;
+  assert.match(
+    await client.send('MULTI', exists, 'SCRIPT FLUSH', exists, 'EXEC'),
+    /\*3\|\*1\|:1\|\+OK\|\*1\|:0$/,
+  );
+  assert.match(await client.send(`EVALSHA ${DIGEST} 1 a`), /^-NOSCRIPT/);
+});
+
 test('a slot that lacks a library receives it on first use', async () => {
   const harness = new SessionHarness(TABLE);
   await harness.connect().send(`FUNCTION LOAD "${LIBRARY}"`);

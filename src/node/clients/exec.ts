@@ -18,10 +18,11 @@ import {
 } from '../routing/send-dist-txn.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { alwaysFollowsBatch, type MayBeIndexed, placeBatch, type QueuedCommand } from './exec-order.js';
+import type { ScriptManager } from './script-manager.js';
 import { isCrossSlot, type QueuedTransaction } from './transaction.js';
 
 export interface ExecSession extends Session {
-  readonly deps: SendDistTxnDeps;
+  readonly deps: SendDistTxnDeps & { readonly scripts: ScriptManager };
   readonly queue: SessionQueue;
   readonly scriptUser: ScriptUserOf;
   openSearch(tableId: number): Promise<TableSearch>;
@@ -71,8 +72,10 @@ export async function execTransaction(session: ExecSession, queued: QueuedTransa
   let next = 0;
   for (const [at, command] of commands.entries()) {
     if (isInBatch(command)) {
-      replies[at] = outcome.replies[next]!;
-      next += 1 + (queued.otherTables?.get(command.request)?.length ?? 0);
+      const { request, table } = command;
+      const reply = session.deps.scripts.afterTransaction(request, table, outcome.replies[next]!);
+      replies[at] = reply instanceof Promise ? await reply : reply;
+      next += 1 + (queued.otherTables?.get(request)?.length ?? 0);
     }
     if (replies[at] !== undefined) continue;
     const reply = await run(command);

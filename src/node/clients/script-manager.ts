@@ -143,9 +143,19 @@ export class ScriptManager {
         this.clearCache();
         break;
       case 'libraries':
-        if (isWrite(spec) && table.slots > 1) return this.changeLibraries(request, table, dispatch, respond);
+        if (isWrite(spec) && table.slots > 1)
+          return dispatch(request, (reply) => void this.afterLibraryChange(table, reply).then(respond));
     }
     dispatch(request, respond);
+  }
+
+  /** Completes a command that has run in a transaction, which reaches the slots without `run`. Returns its reply. */
+  afterTransaction({ spec, argv }: Request, table: TableInfo, reply: Reply): Reply | Promise<Reply> {
+    const kind = spec.scripts?.kind;
+    if (kind === 'exists') return this.addCachedScripts(argv, reply);
+    if (kind === 'flush') this.clearCache();
+    const isChange = kind === 'libraries' && isWrite(spec) && table.slots > 1;
+    return isChange ? this.afterLibraryChange(table, reply) : reply;
   }
 
   /**
@@ -170,14 +180,9 @@ export class ScriptManager {
     });
   }
 
-  private changeLibraries(request: Request, table: TableInfo, dispatch: Dispatch, respond: OnReply): void {
-    dispatch(request, (reply) => {
-      void this.syncLibraries(table, true).then((isDone) =>
-        respond(
-          isDone || reply.kind === 'error' ? reply : outcomeToReply({ kind: 'unknown', reason: 'partial' }),
-        ),
-      );
-    });
+  private async afterLibraryChange(table: TableInfo, reply: Reply): Promise<Reply> {
+    const isDone = await this.syncLibraries(table, true);
+    return isDone || reply.kind === 'error' ? reply : outcomeToReply({ kind: 'unknown', reason: 'partial' });
   }
 
   /** Retries SCRIPT LOAD after an unknown outcome, which is safe because loading is idempotent. */
