@@ -190,6 +190,10 @@ test('in a range-partitioned table, keys are routed by name and patterns by pref
   assert.deepEqual(slotsOf('keys go*'), [2]);
   assert.deepEqual(slotsOf('keys [a-z]*'), [1, 2, 0]);
   assert.deepEqual(slotsOf('dbsize'), [1, 2, 0]);
+  assert.deepEqual(
+    ['sort g', 'sort g by nosort get #', 'sort g by g{g}*'].map((line) => planned(line).kind),
+    ['one', 'one', 'crossSlot'],
+  );
   assert.equal(slotOf('scan 0'), 1);
   assert.equal(slotOf('scan 0 match go*'), 2);
   const next = firstCursorIn(BY_RANGE, 2);

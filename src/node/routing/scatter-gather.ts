@@ -74,8 +74,8 @@ function undeclaredKeysAreInSlot({ spec, argv }: Request, slot: number, table: T
   if (spec.keyPatterns === undefined || table.slots === 1) return true;
   // A range-partitioned table is sharded by key name and ignores hash tags, so the keys that match a pattern
   // may belong to several slots.
-  if (isByRange(table)) return false;
-  return spec.keyPatterns(argv)?.every((key) => slotOfKey(table, key) === slot) === true;
+  const isInSlot = (pattern: Buffer): boolean => !isByRange(table) && slotOfKey(table, pattern) === slot;
+  return spec.keyPatterns(argv)?.every(isInSlot) === true;
 }
 
 function planWithoutKeys({ spec, argv }: Request, table: TableSlots): Plan {
