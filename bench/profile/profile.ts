@@ -8,13 +8,13 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { parseArgs } from '../arguments.js';
 import { parseMix } from '../load/commands.js';
 import type { LoadPlan, LoadResult } from '../load/plan.js';
 import { runLoad } from '../load/run.js';
 import { threadTimes } from '../probes/cpu.js';
 import { Report, type Verdict } from '../report.js';
+import { outDirectory } from '../results.js';
 import { scrapeMetrics } from '../servers/cluster-queries.js';
 import type { System, Via } from '../servers/system.js';
 import { TalusServers } from '../servers/talus.js';
@@ -55,7 +55,7 @@ interface Options {
 
 export async function runProfile(args: readonly string[]): Promise<Verdict> {
   const options = parseOptions(args);
-  const directory = join(packageRoot(), 'bench', 'out', `profile-${options.load}`);
+  const directory = join(outDirectory(), `profile-${options.load}`);
   // Files from an earlier run would be mistaken for new results.
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
