@@ -58,6 +58,13 @@ test('each table is its own keyspace with its own password', async () => {
   assert.match(await client.send('AUTH nowhere x'), /^-WRONGPASS /);
 });
 
+test('a WATCH that failed for lack of a table aborts the next transaction', async () => {
+  const client = new SessionHarness(table(0, 'default', 2)).connect();
+  await client.send('SELECT 99');
+  assert.equal(await client.send('WATCH k'), NOT_SELECTED);
+  assert.match(await client.send('SELECT 0', 'MULTI', 'SET k v', 'EXEC'), /\|-EXECABORT [^|]*$/);
+});
+
 test('after a failed SELECT, commands do not reach the previous table', async () => {
   const harness = new SessionHarness(
     table(0, 'default', 2),

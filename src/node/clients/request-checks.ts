@@ -376,7 +376,10 @@ function watch(
   respond: ReplyCallback,
 ): CheckResult {
   const table = context.currentTable;
-  if (table === undefined) return context.noTableError;
+  if (table === undefined) {
+    transaction.noteRejection(request.spec);
+    return context.noTableError;
+  }
   void transaction.watchKeys(request, table, queue).then(respond);
   return 'hold';
 }
