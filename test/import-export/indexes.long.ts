@@ -5,6 +5,7 @@ import { after, test } from 'node:test';
 import { Redis } from 'ioredis';
 import { encodeFileHeader } from '../../src/rdb/file-writer.js';
 import { runTalus, spawnTalus } from '../../testkit/admin.js';
+import type { Outcome } from '../../testkit/child.js';
 import { clusterForFile } from '../../testkit/fixtures.js';
 import { eventually } from '../../testkit/wait.js';
 import { rdbFile } from '../rdb/files.js';
@@ -47,6 +48,89 @@ test('a scan import copies the indexes, and reports one whose name is taken', as
     assert.deepEqual(await call(2, `FT.INFO ${name}`), await call(1, `FT.INFO ${name}`));
   assert.deepEqual(await call(2, 'FT.SEARCH böoks @tag:{Verse} NOCONTENT'), [1, 'a:1']);
   assert.match(String(await call(2, 'FT.INFO taken')), /type,TAG/);
+});
+
+function scanInto(table: number, source: string, ...flags: readonly string[]): Promise<Outcome> {
+  const state = ['--state-dir', join(talus.dataDir, `scan-${table}`)];
+  return runTalus(
+    'import',
+    `redis://${source}`,
+    '--scan',
+    '--to',
+    address,
+    '--table',
+    `${table}`,
+    ...state,
+    ...flags,
+  );
+}
+
+/** Loads a library with one function, which returns `result`. */
+async function loadLibrary(
+  database: number,
+  name: string,
+  functionName: string,
+  result: number,
+): Promise<void> {
+  const code = `#!lua name=${name}\nredis.register_function('${functionName}', function() return ${result} end)`;
+  await client.select(database);
+  await client.call('FUNCTION', 'LOAD', 'REPLACE', code);
+}
+
+test('a repeated scan import updates and drops the indexes that it created, and no others', async () => {
+  for (const name of ['changed', 'dropped', 'existing', 'replaced'])
+    await call(4, `FT.CREATE ${name} SCHEMA n TAG`);
+  for (const name of ['existing', 'unrelated']) await call(5, `FT.CREATE ${name} SCHEMA n TAG`);
+  await call(4, 'HSET k n 5');
+  assert.equal((await scanInto(5, `${address}/4`, '--copy-only')).code, 0);
+  for (const name of ['changed', 'dropped', 'existing', 'replaced']) await call(4, `FT.DROPINDEX ${name}`);
+  await call(4, 'FT.CREATE changed SCHEMA n NUMERIC');
+  await call(5, 'FT.DROPINDEX replaced');
+  await call(5, 'FT.CREATE replaced SCHEMA other TEXT');
+  const { code, stderr } = await scanInto(5, `${address}/4`);
+  assert.equal(code, 0, stderr);
+  const names = (await call(5, 'FT._LIST')) as string[];
+  assert.deepEqual(names.sort(), ['changed', 'existing', 'replaced', 'unrelated']);
+  assert.deepEqual(await call(5, 'FT.SEARCH changed @n:[5] NOCONTENT'), [1, 'k']);
+});
+
+test('a repeated scan import updates and deletes the libraries that it created, and no others', async () => {
+  for (const name of ['first', 'second', 'renamed', 'deleted', 'existing', 'replaced'])
+    await loadLibrary(6, name, name, 1);
+  for (const name of ['existing', 'unrelated']) await loadLibrary(7, name, name, 1);
+  assert.equal((await scanInto(7, `${address}/6`, '--copy-only')).code, 0);
+  await call(6, 'FUNCTION FLUSH');
+  // Each of these functions has moved to another library.
+  await loadLibrary(6, 'first', 'second', 2);
+  await loadLibrary(6, 'second', 'first', 2);
+  await loadLibrary(6, 'added', 'renamed', 2);
+  await loadLibrary(7, 'replaced', 'replaced', 3);
+  const { code, stderr } = await scanInto(7, `${address}/6`);
+  assert.equal(code, 0, stderr);
+  const results = { first: 2, second: 2, renamed: 2, existing: 1, unrelated: 1, replaced: 3 };
+  for (const [name, result] of Object.entries(results))
+    assert.equal(await call(7, `FCALL ${name} 0`), result, name);
+  await assert.rejects(call(7, 'FCALL deleted 0'), /Function not found/);
+});
+
+test('a scan import fails, and can be resumed, if it cannot check what it created against the source', async () => {
+  await call(8, 'FT.CREATE docs SCHEMA n TAG');
+  await loadLibrary(8, 'lib', 'f', 1);
+  await call(8, 'ACL SETUSER reader on >secret ~* +@all');
+  const source = `reader:secret@${address}/8`;
+  assert.equal((await scanInto(9, source, '--copy-only')).code, 0);
+  for (const command of ['ft._list', 'ft.info', 'function|list']) {
+    await call(8, `ACL SETUSER reader +@all -${command}`);
+    const { code, stderr } = await scanInto(9, source);
+    assert.equal(code, 1, stderr);
+    assert.match(stderr, /may be outdated.*NOPERM.*run the same command again/);
+  }
+  assert.deepEqual([await call(9, 'FT._LIST'), await call(9, 'FCALL f 0')], [['docs'], 1]);
+  await call(8, 'ACL SETUSER reader +@all');
+  await call(8, 'FT.DROPINDEX docs');
+  await call(8, 'FUNCTION FLUSH');
+  assert.equal((await scanInto(9, source)).code, 0);
+  assert.deepEqual([await call(9, 'FT._LIST'), await call(9, 'FUNCTION LIST')], [[], []]);
 });
 
 /** Encodes nested lists as RESP2, with the simple strings that RediSearch uses. */

@@ -5,7 +5,7 @@
  * 1. The copy lists all keys in a file and copies them in that order. A checkpoint advances once the target has
  *    applied all writes of a page of keys, so a resumed import repeats every key that may be incomplete.
  * 2. The verification lists the keys again and compares each one with its copy. It copies the keys that differ
- *    again, and deletes the keys that the source no longer has.
+ *    again, and deletes the keys that the source no longer has. It then updates the functions and indexes.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -13,12 +13,14 @@ import { formatKey } from '../../rdb/file-reader.js';
 import { toLatin1 } from '../../util/bytes.js';
 import { pushAll } from '../../util/lists.js';
 import { plural } from '../../util/plural.js';
-import { parseLibraryCode, replyNumber, replyText } from '../client/reply-accessors.js';
+import { replyNumber, replyText } from '../client/reply-accessors.js';
 import type { ServerAddress } from '../client/server-address.js';
 import type { Importer } from '../import/importer.js';
+import { IndexImport } from '../import/index-import.js';
 import type { Master } from '../source/cluster-masters.js';
 import { MARKER_PREFIX } from '../target/import-target.js';
 import { isMarkerKey, KeyTransfer, type SkippedKey, type TypedKey } from './key-transfer.js';
+import { importLibraries } from './library-import.js';
 import { ReadConnection } from './read-connection.js';
 import { type Checkpoint, ScanState } from './scan-state.js';
 
@@ -114,9 +116,10 @@ export class ScanImport {
 
   /** Copies the functions, the indexes, and the keys that no earlier run has copied. Returns the number of keys listed. */
   async copy(): Promise<number> {
-    const { target } = this.importer.deps;
-    await this.copyFunctions();
-    await this.importer.importIndexes(this.options.masters[0]!.address, this.options.table);
+    const { target, report } = this.importer.deps;
+    const warning = await this.copyFunctions();
+    if (warning !== undefined) report(warning);
+    await this.indexImport().start();
     const total = this.checkpoint.listed ?? (await this.listKeys());
     await this.save({ listed: total });
     let { copied, offset } = this.checkpoint;
@@ -150,6 +153,8 @@ export class ScanImport {
       this.options.onProgress({ phase: 'verified', keys: verified, total });
     }
     if (!this.checkpoint.mayMerge) result.deleted = await this.deleteExtraKeys();
+    await this.copyFunctions();
+    await this.indexImport().finish();
     await this.importer.deps.target.confirmStored();
     return result;
   }
@@ -176,15 +181,25 @@ export class ScanImport {
     await this.state.save(this.checkpoint);
   }
 
-  private async copyFunctions(): Promise<void> {
-    const reply = await this.sources[0]!.call(['FUNCTION', 'LIST', 'WITHCODE']);
-    if (reply.kind === 'error' && !/unknown command/i.test(reply.text))
-      this.importer.deps.report(
-        `functions are not imported, because the source rejected FUNCTION LIST: ${reply.text}`,
-      );
-    for (const code of parseLibraryCode(reply))
-      await this.transfer.write(['FUNCTION', 'LOAD', 'REPLACE', code]);
-    await this.importer.deps.target.drained();
+  /** Returns a warning if the source does not list its functions. */
+  private copyFunctions(): Promise<string | undefined> {
+    return importLibraries({
+      source: this.sources[0]!,
+      targetReader: this.targetReader!,
+      target: this.importer.deps.target,
+      table: this.options.table,
+      created: this.checkpoint.libraries ?? [],
+      save: (libraries) => this.save({ libraries }),
+    });
+  }
+
+  private indexImport(): IndexImport {
+    const { env, report } = this.importer.deps;
+    const { masters, to, table } = this.options;
+    return new IndexImport(masters[0]!.address, { ...to, database: table }, env, report, {
+      created: this.checkpoint.indexes ?? [],
+      save: (indexes) => this.save({ indexes }),
+    });
   }
 
   /** Replaces the key list. Returns the number of keys. */

@@ -8,6 +8,8 @@
 
 import { appendFile, mkdir, open, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { CreatedIndex } from '../import/index-import.js';
+import type { CreatedLibrary } from './library-import.js';
 
 export interface Checkpoint {
   /** Identifies the import. The target table holds the same ID in a marker key until the import completes. */
@@ -19,6 +21,9 @@ export interface Checkpoint {
   /** The number of keys that have been processed, and the offset in the key list of the next page. */
   readonly copied: number;
   readonly offset: number;
+  /** What the import has created besides keys. A later run deletes only these if the source no longer has them. */
+  readonly indexes?: readonly CreatedIndex[];
+  readonly libraries?: readonly CreatedLibrary[];
 }
 
 export interface KeyPage {
