@@ -3,9 +3,10 @@
  * process.
  */
 import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RespClient } from '../../testkit/resp-client.js';
-import type { TalusCluster } from '../../testkit/talus-cluster.js';
+import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
 import { eventually } from '../../testkit/wait.js';
 
 export const WAIT_MS = 60_000;
@@ -47,6 +48,20 @@ export class Writer {
       await sleep(RECONNECT_MS);
     }
   }
+}
+
+/** Starts a cluster with a writer for each node. Both stop when the test ends, even if it fails. */
+export async function startUnderLoad(
+  context: TestContext,
+  options: ClusterOptions,
+): Promise<{ readonly cluster: TalusCluster; readonly writers: readonly Writer[] }> {
+  const cluster = await TalusCluster.start(options);
+  const writers = Array.from({ length: cluster.nodes }, (_, at) => new Writer(cluster, at + 1));
+  context.after(async () => {
+    await Promise.all(writers.map((writer) => writer.stop()));
+    await cluster.stop();
+  });
+  return { cluster, writers };
 }
 
 export async function replace(cluster: TalusCluster, name: string, program: string): Promise<void> {

@@ -3,13 +3,15 @@
  * write through all nodes. One node is downgraded and upgraded again along the way.
  */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { after, test } from 'node:test';
 import { TALUS } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
 import { buildReleased, NO_HISTORY } from '../../testkit/released-build.js';
 import type { RespClient } from '../../testkit/resp-client.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
+import { assertNothingLost, replace, startUnderLoad, WAIT_MS } from './rolling-upgrade.js';
+
+const released = buildReleased();
+after(() => released?.remove());
 
 async function replyStatus(client: RespClient, ...args: string[]): Promise<string> {
   const outcome = await client.call(...args);
@@ -17,14 +19,8 @@ async function replyStatus(client: RespClient, ...args: string[]): Promise<strin
 }
 
 test('a cluster is upgraded node by node under load, with one node downgraded and upgraded again', async (context) => {
-  const released = buildReleased();
   if (released === undefined) return context.skip(NO_HISTORY);
-  const cluster = await TalusCluster.start({ program: released.program });
-  context.after(async () => {
-    await cluster.stop();
-    released.remove();
-  });
-  const writers = [1, 2, 3].map((node) => new Writer(cluster, node));
+  const { cluster, writers } = await startUnderLoad(context, { program: released.program });
   await replace(cluster, 'pm-1', TALUS);
   for (const [name, program] of [
     ['node-1', TALUS],

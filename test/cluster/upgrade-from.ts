@@ -9,8 +9,7 @@ import { nodeFiles } from '../../src/storage/node-files.js';
 import { TALUS } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
 import { buildReleased, NO_HISTORY } from '../../testkit/released-build.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
+import { assertNothingLost, replace, startUnderLoad, WAIT_MS } from './rolling-upgrade.js';
 
 export function testUpgradeFrom(commit: string, oldLevel: number): void {
   const released = buildReleased(commit);
@@ -21,14 +20,9 @@ export function testUpgradeFrom(commit: string, oldLevel: number): void {
       skip: released === undefined && NO_HISTORY,
     }, async (t) => {
       const { program } = released!;
-      const cluster = await TalusCluster.start({
+      const { cluster, writers } = await startUnderLoad(t, {
         program,
         args: ['--slots', '4', ...(isBuiltIn ? ['--manager'] : [])],
-      });
-      const writers = [1, 2, 3].map((node) => new Writer(cluster, node));
-      t.after(async () => {
-        for (const writer of writers) await writer.stop();
-        await cluster.stop();
       });
       const level = async () =>
         (await readTopology(nodeFiles(join(cluster.dataDir, 'node-1'))))?.featureLevel;
