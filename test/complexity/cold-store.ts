@@ -26,6 +26,7 @@ import { Loader } from '../../src/slot/state/pool/loader.js';
 import type { PageId } from '../../src/slot/state/pool/page-pool.js';
 import { emptyPoolStats } from '../../src/slot/state/pool/pool-stats.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
+import { ScanCursors } from '../../src/slot/state/scan/cursors.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { BaseView } from '../../src/slot/state/view.js';
 import type { Commands } from './cold-cases.js';
@@ -161,6 +162,7 @@ export class ColdSlot {
   async coordinate(commands: Commands): Promise<readonly Reply[]> {
     const { env, state } = this;
     const tables = new DistTxnTables('txn', TOPOLOGY, {
+      cursorsOf: () => new ScanCursors(0),
       isLocked: () => true,
       readRows: async (_groupId, _txnId, names) => {
         this.shared.stats.pagesLoaded += names.length;

@@ -19,6 +19,7 @@ import { keysOfInternalCommand, writeSetKeyCount } from '../../src/slot/model/in
 import type { LockMode } from '../../src/slot/model/lock-table.js';
 import type { InternalBatch, RequestBody } from '../../src/slot/model/request-body.js';
 import { groupIdOfKey } from '../../src/slot/model/table-layout.js';
+import { ScanCursors } from '../../src/slot/state/scan/cursors.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { table } from './session-harness.js';
 
@@ -45,6 +46,7 @@ test('a read-only transaction is rejected if a new coordinator leader may have r
       deadlineMs: 1000,
       nowMs: () => 1,
       readInternal: () => undefined,
+      cursorsOf: () => new ScanCursors(0),
       keyspaceEventsEnabled: false,
       publish: () => {},
       send: async (kind, _groupId, body) => {
@@ -80,6 +82,7 @@ test('an optimistic read of two slots reads the coordinator, then the other slot
     locks: declaredLocks(distTxn, stateMachine, () => TABLE, true),
     nowMs: () => 1,
     readInternal: () => undefined,
+    cursorsOf: () => new ScanCursors(0),
     send: async (_kind, groupId, body) => {
       assert.ok(body.kind === 'step');
       const isFirst = body.command.kind === 'readKeys';
@@ -112,6 +115,7 @@ test('a key whose slot differs from the declared locks is locked and written in 
     deadlineMs: 1000,
     nowMs: () => 1,
     readInternal: () => undefined,
+    cursorsOf: () => new ScanCursors(0),
     keyspaceEventsEnabled: false,
     publish: () => {},
     send: async (_kind, _groupId, body) => {

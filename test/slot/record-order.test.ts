@@ -68,7 +68,7 @@ test('the split key is the median key, or near the end of the range if writes ar
       return { kind: 'put', key: recordKey(3, NO_HASHES, Buffer.from(name)), value } as const;
     });
     await engine.write(puts, { sync: true });
-    const order = new RecordOrder(true, GROUP);
+    const order = new RecordOrder(true, new ScanCursors(GROUP));
     const ownership = new KeyOwnership();
     const splitKey = (): Promise<string | undefined> =>
       computeSplitKey(engine, { stateId: 3, keys: count, order, ownership });

@@ -14,7 +14,14 @@
 import { array, bulk, NULL, type Reply } from '../../resp/reply.js';
 import type { Random } from '../../runtime/random.js';
 import { isBefore, maxPosition } from '../../slot/model/position.js';
-import type { KeyFilter, ScanPage, ScanPosition, ScanRange, View } from '../../slot/model/txn.js';
+import {
+  CrossSlotAccess,
+  type KeyFilter,
+  type ScanPage,
+  type ScanPosition,
+  type ScanRange,
+  type View,
+} from '../../slot/model/txn.js';
 import { toLatin1 } from '../../util/bytes.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -48,6 +55,7 @@ const scan = {
     parseScanOptions(args);
   },
   read: runScan,
+  readDeterministic: runScanInScript,
 } as const satisfies ReadCommand;
 
 export interface ScanOptions {
@@ -101,7 +109,17 @@ function runScan(view: View, args: Args): Reply {
   return array([bulk(String(cursor)), array(matchingKeys(page, options))]);
 }
 
-function scanByName(view: View, cursor: Buffer, options: ScanOptions): Reply {
+/** Replicas would resume at different keys, unless the cursor comes from an earlier call of the same script. */
+function runScanInScript(view: View, args: Args): Reply {
+  const cursor = args[1]!;
+  const known = view.isByRange && nameInCursor(cursor) === undefined ? view.scriptCursors : undefined;
+  if (known === undefined) return runScan(view, args);
+  const position = parseScanCursor(cursor);
+  if (position > 0 && !known.has(position + 1)) throw new CrossSlotAccess();
+  return scanByName(view, cursor, parseScanOptions(args), known);
+}
+
+function scanByName(view: View, cursor: Buffer, options: ScanOptions, issued?: Set<number>): Reply {
   const { from, to } = intervalForPattern(options.pattern);
   // If the replica no longer remembers the cursor's name, the scan restarts from the beginning.
   const cursorName = nameInCursor(cursor) ?? view.nameForCursor(parseScanCursor(cursor) + 1);
@@ -114,10 +132,12 @@ function scanByName(view: View, cursor: Buffer, options: ScanOptions): Reply {
   if (!isBefore(request.from, to)) return array([bulk('0'), array([])]);
   const page = view.scan(request);
   const next = page.next as string | undefined;
-  const isNamed = nameInCursor(cursor) !== undefined;
-  const nextCursor =
-    next === undefined ? '0' : isNamed ? inclusiveBound(next) : String(view.cursorForName(next));
-  return array([bulk(nextCursor), array(matchingKeys(page, options))]);
+  const found = array(matchingKeys(page, options));
+  if (next === undefined) return array([bulk('0'), found]);
+  if (nameInCursor(cursor) !== undefined) return array([bulk(inclusiveBound(next)), found]);
+  const nextCursor = view.cursorForName(next);
+  issued?.add(nextCursor);
+  return array([bulk(String(nextCursor)), found]);
 }
 
 /** Returns the name in a cursor of the form `[name`, or undefined for a numeric cursor. */

@@ -40,7 +40,12 @@ import {
 import type { RouteOutcome } from '../routing/route.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { CommandExecutor, type CommandExecutorDeps, type ExecutionResult } from './command-executor.js';
-import { DistTxnTables, ReadLimitExceeded, type TableTxns } from './dist-txn-tables.js';
+import {
+  DistTxnTables,
+  type DistTxnTablesDeps,
+  ReadLimitExceeded,
+  type TableTxns,
+} from './dist-txn-tables.js';
 import { type Failure, LockSet } from './lock-set.js';
 import { LocksRequired, RowsUnavailable } from './remote-rows-engine.js';
 import { SlotsChanged, WholeSlotReader } from './whole-slot-reader.js';
@@ -63,6 +68,7 @@ export interface TxnCoordinatorDeps {
   nowMs(): number;
   /** Reads an internal record of the coordinator slot, such as a script. */
   readInternal(name: string): Buffer | undefined;
+  readonly cursorsOf: DistTxnTablesDeps['cursorsOf'];
   /**
    * Sends a request to a group. Requests to the same group stay in order. The coordinator slot accepts them
    * only in the term in which the transaction began.
@@ -129,6 +135,7 @@ export class TxnCoordinator {
   constructor(private readonly deps: TxnCoordinatorDeps) {
     this.requiredLocks = mergeLocks([new Map([[deps.coordinator, new Map()]]), deps.locks]);
     this.tables = new DistTxnTables(deps.id, deps.topology, {
+      cursorsOf: deps.cursorsOf,
       isLocked: (groupId, name) => this.locks.lockMode(groupId, name) !== undefined,
       readRows: (groupId, txnId, rows) => this.read(groupId, { kind: 'readRows', txnId, rows }),
     });

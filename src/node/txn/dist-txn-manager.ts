@@ -24,6 +24,7 @@ import type { StateMachine } from '../../slot/model/state-machine.js';
 import { intervalOfGroup } from '../../slot/model/table-layout.js';
 import { ReadOnlyFastPath } from '../../slot/read-only-fast-path.js';
 import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
+import { ScanCursors } from '../../slot/state/scan/cursors.js';
 import { invariant } from '../../util/assert.js';
 import { maxOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -103,6 +104,8 @@ export class DistTxnManager implements DistTxnDriver {
   private readonly coordinators = new Map<number, CoordinatorState>();
   /** Remembers which commands and scripts turned out to write when they were tried as reads. */
   private readonly readOnlyFastPath = new ReadOnlyFastPath();
+  /** The SCAN cursors that span slots. No group has the id 0, so a SCAN outside a transaction starts over at one. */
+  private readonly cursors = new ScanCursors(0);
   private readonly resolver: CommitResolver;
   private readonly orphans: OrphanLocks;
   private timer: Timer | undefined;
@@ -388,6 +391,8 @@ export class DistTxnManager implements DistTxnDriver {
       ...{ id, coordinator, topology, distTxn, locks, deadlineMs },
       nowMs: () => slot.clock.nowMs(),
       readInternal: (name) => slot.state.internal.get(name),
+      cursorsOf: ({ slots, tableId }) =>
+        slots === 1 && tableId === slot.descriptor.tableId ? slot.state.order.cursors : this.cursors,
       send: (kind, groupId, body) => {
         const table = topology.locate(groupId)?.table;
         // An internal command (`'step'`) that reads a whole slot has no keys by which the slot could notice a

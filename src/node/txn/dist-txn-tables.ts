@@ -19,6 +19,7 @@ import { groupIdAt, groupIdOfKey, isByRange } from '../../slot/model/table-layou
 import type { KeyRecord, Notice } from '../../slot/model/txn.js';
 import type { PageId } from '../../slot/state/pool/page-pool.js';
 import { READ_AHEAD_BYTES_MAX } from '../../slot/state/pool/restarts.js';
+import type { ScanCursors } from '../../slot/state/scan/cursors.js';
 import { SlotState } from '../../slot/state/slot-state.js';
 import { encodeWriteSet, type GenerationChanges, type WriteSet } from '../../slot/state/write-set.js';
 import { invariant } from '../../util/assert.js';
@@ -36,6 +37,11 @@ export class ReadLimitExceeded extends Error {
   override readonly name = 'ReadLimitExceeded';
 }
 
+export interface DistTxnTablesDeps extends Pick<RemoteRowsDeps, 'isLocked' | 'readRows'> {
+  /** Returns the SCAN cursors that the table's transactions share, so that one can continue the scan of another. */
+  cursorsOf(table: TableInfo): ScanCursors;
+}
+
 /**
  * The rows that one transaction has fetched, by table. The cache outlives an attempt, for as long as the
  * transaction keeps its locks. `txnId` is undefined for a read-only transaction that takes no locks.
@@ -49,7 +55,7 @@ export class DistTxnTables {
   constructor(
     private readonly txnId: string | undefined,
     private readonly topology: TopologyView,
-    private readonly deps: Pick<RemoteRowsDeps, 'isLocked' | 'readRows'>,
+    private readonly deps: DistTxnTablesDeps,
   ) {}
 
   /**
@@ -106,7 +112,8 @@ export class DistTxnTables {
   }
 
   newState(tableId: number): SlotState {
-    const options = { isByRange: isByRange(this.get(tableId)) };
+    const table = this.get(tableId);
+    const options = { isByRange: isByRange(table), cursors: this.deps.cursorsOf(table) };
     return new SlotState(this.getEngine(tableId), () => 1, 1, { keys: 1 }, options);
   }
 

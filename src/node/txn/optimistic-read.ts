@@ -33,6 +33,7 @@ export type OptimisticReadDeps = Pick<
   | 'locks'
   | 'nowMs'
   | 'readInternal'
+  | 'cursorsOf'
   | 'keyspaceEventsEnabled'
   | 'send'
 > & {
@@ -74,6 +75,7 @@ export class OptimisticRead {
 
   constructor(private readonly deps: OptimisticReadDeps) {
     this.tables = new DistTxnTables(undefined, deps.topology, {
+      cursorsOf: deps.cursorsOf,
       isLocked: () => true,
       readRows: (groupId, _txnId, rows) => this.readRows(groupId, rows),
     });

@@ -127,6 +127,11 @@ export class TableTxn extends WriteTxn {
    */
   override claimKeys(): void {}
 
+  /** Only the coordinator runs the scripts, so they may use any cursor that it remembers. */
+  override get scriptCursors(): undefined {
+    return undefined;
+  }
+
   override putInternal(): never {
     throw new CommandError(NEEDS_WHOLE_TABLE);
   }

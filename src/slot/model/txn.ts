@@ -186,6 +186,8 @@ export interface View {
    * has evicted it.
    */
   nameForCursor(cursor: number): string | undefined;
+  /** The cursors that this attempt's scripts have received. It is defined if every replica runs them. */
+  readonly scriptCursors?: Set<number> | undefined;
   /** Returns a handle to the string at the key. A missing key reads as an empty string. */
   text(key: Buffer): Text;
   /** Loads the complete strings at these keys in one batch. Keys of other types are skipped. */
@@ -378,8 +380,8 @@ export interface WriteContext extends ReadContext {
 }
 
 /**
- * Thrown by `claimKeys`. The attempt's changes are discarded, and the command restarts as a cross-slot
- * transaction.
+ * Thrown by `claimKeys`, and by a logged script that needs a replica's local state. The attempt's changes are
+ * discarded, and the command restarts as a cross-slot transaction, which logs its results.
  */
 export class CrossSlotAccess {}
 

@@ -63,6 +63,7 @@ import {
   isStringHead,
   withoutStringValue,
 } from './record-codec.js';
+import { ScanCursors } from './scan/cursors.js';
 import { ScanIndex } from './scan/scan-index.js';
 import type { TxnWrites } from './txn-writes.js';
 import type { AccessHistory } from './usage/access-history.js';
@@ -79,6 +80,8 @@ export interface StateOptions {
    */
   readonly isByRange: boolean;
   readonly groupId: number;
+  /** Set for a temporary state, whose SCAN cursors must outlive it. */
+  readonly cursors?: ScanCursors;
 }
 
 const DEFAULT_OPTIONS: StateOptions = {
@@ -130,8 +133,8 @@ export class SlotState {
     options: Partial<StateOptions> = {},
   ) {
     this.options = { ...DEFAULT_OPTIONS, ...options };
-    const { expiryWindowSize, isByRange, groupId } = this.options;
-    this.order = new RecordOrder(isByRange, groupId);
+    const { expiryWindowSize, isByRange, groupId, cursors = new ScanCursors(groupId) } = this.options;
+    this.order = new RecordOrder(isByRange, cursors);
     this.scanIndex = new ScanIndex(isByRange);
     this.buffer = new WriteBuffer(stateId);
     this.pages = new PagePool(this.buffer);

@@ -20,6 +20,7 @@ import {
   MEASURED_TRIMS_LEVEL,
   MEMBER_REBUILD_LEVEL,
   PATTERN_CLAIMS_LEVEL,
+  SCRIPT_CURSORS_LEVEL,
   TABLE_LIMITS_LEVEL,
   UNCHANGED_HASH_WRITES_LEVEL,
 } from '../../cluster/features.js';
@@ -106,6 +107,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   dropsIndexes = false;
   /** The net change in the slot's key count. */
   private sizeChange = 0;
+  private cursors: Set<number> | undefined;
 
   constructor(
     state: SlotState,
@@ -125,6 +127,11 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   get writesUnchangedHashes(): boolean {
     return this.featureLevel >= UNCHANGED_HASH_WRITES_LEVEL;
+  }
+
+  get scriptCursors(): Set<number> | undefined {
+    if (this.featureLevel >= SCRIPT_CURSORS_LEVEL) this.cursors ??= new Set();
+    return this.cursors;
   }
 
   get measuresTrims(): boolean {
@@ -320,6 +327,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     this.discarded = undefined;
     this.dropsIndexes = false;
     this.sizeChange = 0;
+    this.cursors = undefined;
   }
 
   /**

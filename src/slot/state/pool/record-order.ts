@@ -10,7 +10,7 @@
 import { type KeyHashes, keyHashesOf, nameOfRecordKey } from '../../model/key-encoding.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, type Interval, isWithin } from '../../model/position.js';
 import type { ScanPosition } from '../../model/txn.js';
-import { ScanCursors } from '../scan/cursors.js';
+import type { ScanCursors } from '../scan/cursors.js';
 import {
   type CachedRecord,
   type CompactRecord,
@@ -21,7 +21,6 @@ import {
 } from './cached-record.js';
 
 export class RecordOrder {
-  readonly cursors: ScanCursors;
   /** Set only for range-partitioned tables. */
   readonly writeSampler: WriteSampler | undefined;
   /** The interval that covers every possible key of the table. */
@@ -30,9 +29,8 @@ export class RecordOrder {
 
   constructor(
     readonly isByRange: boolean,
-    groupId: number,
+    readonly cursors: ScanCursors,
   ) {
-    this.cursors = new ScanCursors(groupId);
     if (isByRange) this.writeSampler = new WriteSampler();
     this.tableInterval = isByRange ? ALL_NAMES : ALL_HASH_SLOTS;
     this.initialHash = isByRange ? NOT_HASHED : HASH_UNKNOWN;

@@ -1,0 +1,54 @@
+/** Tests that scripts and transactions can continue a SCAN of a range-partitioned table, whose cursors are not replicated. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type ScriptedClient, withScriptedFailover } from './scripted-failover.js';
+
+const KEYS = Array.from({ length: 12 }, (_, at) => `k${10 + at}`);
+const INCREMENT_PAGE = `page=redis.call('scan',cursor,'count',3)\tcursor=page[1]\tfor\t_,key\tin\tipairs(page[2])\tdo\tredis.call('incr',key)\tend`;
+const START = 'local\tcursor,page=ARGV[1]';
+const ONE_PAGE = `${START}\t${INCREMENT_PAGE}\treturn\tpage`;
+const ALL_PAGES = `${START}\trepeat\t${INCREMENT_PAGE}\tuntil\tcursor=='0'`;
+
+/** `commandsFor` returns a pipeline whose last reply is a page, or a list of one page. */
+async function scanAll(
+  client: ScriptedClient,
+  commandsFor: (cursor: string) => string[],
+): Promise<unknown[]> {
+  const found: unknown[] = [];
+  let cursor = '0';
+  do {
+    const [next, ...keys] = (await client.run(...commandsFor(cursor))).slice(-1).flat(3);
+    cursor = next as string;
+    found.push(...keys);
+  } while (cursor !== '0' && found.length <= KEYS.length);
+  return found;
+}
+
+for (const slots of [1, 2])
+  test(`scripts and transactions visit each key once, with the same result on all replicas of ${slots} slots`, () =>
+    withScriptedFailover({ by: 'range' }, async (cluster) => {
+      const { sim } = cluster;
+      const client = cluster.connect();
+      await client.run(...KEYS.map((key) => `SET ${key} 0`));
+      if (slots === 2) {
+        const { operations } = sim.placement.pm!.manager;
+        operations.splitSlot('default', 0, { key: KEYS[7]! }).catch((why) => sim.scheduler.fail(why));
+        await sim.wait('the split', 20_000, () => sim.groupIds().length === 2);
+      }
+      await cluster.lead(2);
+      assert.deepEqual(await scanAll(client, (cursor) => ['MULTI', `SCAN ${cursor} COUNT 3`, 'EXEC']), KEYS);
+      assert.deepEqual(await scanAll(client, (cursor) => [`EVAL ${ONE_PAGE} 0 ${cursor}`]), KEYS);
+      assert.deepEqual(await client.run(`EVAL ${ALL_PAGES} 0 0`), [null]);
+      // Only the leader knows a cursor that it has returned to a read.
+      const [[cursor]] = (await client.run('SCAN 0 COUNT 5')) as [[string]];
+      const [[, page]] = (await client.run(`EVAL ${ONE_PAGE} 0 ${cursor}`)) as [[string, string[]]];
+      if (slots === 1) assert.deepEqual(page, KEYS.slice(5, 8));
+      for (const machine of [1, 2, 3]) {
+        await cluster.lead(machine);
+        const values = await client.run(...KEYS.map((key) => `GET ${key}`));
+        assert.deepEqual(
+          values,
+          KEYS.map((key) => (page.includes(key) ? '3' : '2')),
+        );
+      }
+    }));
