@@ -115,8 +115,11 @@ test('a change of the libraries in a transaction has reached all slots when EXEC
   const repeated = (reply: string) => KEYS.map(() => reply).join('|');
   await client.send(`FUNCTION LOAD "${LIBRARY}"`);
   const replace = `FUNCTION LOAD REPLACE "${LIBRARY.replace('incr', 'decr')}"`;
-  assert.equal(await client.send('MULTI', replace, 'EXEC'), '+OK|+QUEUED|*1|$3|lib');
-  assert.equal(await callAll(), repeated(':-1'));
+  assert.equal(await callAll(), repeated(':1'));
+  assert.equal(
+    await client.send('MULTI', replace, 'EXEC', ...KEYS.map((key) => `FCALL f 1 ${key}`)),
+    `+OK|+QUEUED|*1|$3|lib|${repeated(':0')}`,
+  );
   assert.equal(await client.send('MULTI', 'FUNCTION DELETE lib', 'EXEC'), '+OK|+QUEUED|*1|+OK');
   assert.equal(await callAll(), repeated('-ERR Function not found'));
 });

@@ -95,6 +95,21 @@ test('OPTIN and OPTOUT follow CLIENT CACHING for the next command, or the next t
   assert.equal(await client.send('PING'), `${invalidation('a')}|+PONG`);
 });
 
+test('no read goes untracked because of a CLIENT CACHING or a nested MULTI in a transaction', async () => {
+  for (const [mode, ...lines] of [
+    ['OPTIN', 'MULTI', 'CLIENT CACHING yes', 'GET a', 'EXEC', 'GET b'],
+    ['OPTOUT', 'MULTI', 'CLIENT CACHING no', 'GET other', 'EXEC', 'GET a'],
+    ['', 'MULTI', 'GET a', 'MULTI', 'EXEC'],
+    ['', 'MULTI', 'GET b', 'DISCARD', 'GET a'],
+  ]) {
+    const harness = new SessionHarness(table(0, 'default', 1));
+    const client = await trackingClient(harness, mode);
+    await client.send(...lines);
+    invalidate(harness, 'a', 'b');
+    assert.equal(await client.send('PING'), `${invalidation('a')}|+PONG`, lines.join());
+  }
+});
+
 test('REDIRECT sends invalidations to another connection, and reports when that connection closes', async () => {
   const harness = new SessionHarness(table(0, 'default', 16));
   const redirectTarget = harness.connect();

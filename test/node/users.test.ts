@@ -4,7 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { sha1Hex } from '../../src/util/hashes.js';
 import { hashPassword } from '../../src/util/password.js';
+import type { LocalCall } from './router-harness.js';
 import { SessionHarness, table } from './session-harness.js';
 
 const NO_KEY = '-NOPERM No permissions to access a key';
@@ -55,6 +58,62 @@ test("a script is limited to its user's permissions, even for keys that it build
   const script = "return {redis.acl_check_cmd('get', KEYS[1]), redis.acl_check_cmd('del', KEYS[1])}";
   assert.equal(await run(script), '*2|:1|$-1');
   assert.equal(await admin.send(`EVAL "return redis.call('del', 'a1')" 0`), ':1');
+});
+
+test('a transaction is checked with the rules of the table in which each command runs', async () => {
+  const harness = new SessionHarness(table(0, 'default', 1), table(1, '1', 1), table(16, 'open', 1));
+  const [admin, al, anonymous] = [harness.connect(), harness.connect(), harness.connect()];
+  await admin.send('ACL SETUSER al on nopass ~* +@all');
+  await al.send('AUTH al x', 'MULTI', 'SELECT 1', 'SET k v');
+  await admin.send('ACL SETUSER al db=0');
+  assert.match(await al.send('EXEC'), /^-NOPERM [^|]*this database$/);
+  assert.equal(await admin.send('SELECT 1', 'EXISTS k', 'SELECT 0'), '+OK|:0|+OK');
+
+  const rules = ['ACL SETUSER root on nopass ~* +@all', 'ACL SETUSER default -@write -acl'];
+  assert.equal(await admin.send(...rules), '+OK|+OK');
+  assert.equal(await anonymous.send('SELECT open', 'SET k v'), '+OK|+OK');
+  assert.match(await anonymous.send('MULTI', 'SELECT 0', 'SET k v', 'EXEC'), /\|-NOPERM .*\|-EXECABORT /);
+  assert.equal(await anonymous.send('COPY k k DB 0'), noCommand('default', 'copy'));
+  assert.match(await anonymous.send('ACL SETUSER evil on nopass ~* +@all'), /^-NOPERM /);
+  const script = `EVAL "return redis.call('set', 'k', 'v')" 0`;
+  assert.match(await anonymous.send('MULTI', 'SELECT 0', script, 'EXEC'), /ACL failure in script/);
+  assert.equal(await anonymous.send('EXISTS k'), ':0');
+});
+
+test('the owner of a table stays an operator while the default user may do everything', async () => {
+  const harness = new SessionHarness(table(0, 'default', 1), table(16, 'open', 1));
+  const client = harness.connect();
+  await client.send('ACL SETUSER default -get', 'ACL SETUSER default +@all', 'SELECT open');
+  assert.equal(await client.send('ACL SETUSER al on'), '+OK');
+});
+
+test('EXEC checks the script command that the client sent', async () => {
+  const harness = new SessionHarness(table(0, 'default', 1));
+  const [admin, al] = [harness.connect(), harness.connect()];
+  await admin.send('ACL SETUSER al on nopass +evalsha +@transaction', 'EVAL return(7) 0');
+  const call = `EVALSHA ${sha1Hex(Buffer.from('return(7)'))} 0`;
+  assert.equal(await al.send('AUTH al x', 'MULTI', call, 'EXEC'), '+OK|+OK|+QUEUED|*1|:7');
+});
+
+test('a cross-slot script keeps its restrictions if its user is reset or deleted before it is sent', async () => {
+  for (const isDeleted of [false, true]) {
+    const harness = new SessionHarness(table(0, 'default', 16));
+    const { routing } = harness;
+    const [admin, al] = [harness.connect(), harness.connect()];
+    await admin.send('ACL SETUSER al on nopass ~a ~b +@all');
+    await al.send('AUTH al x');
+    const serve = routing.onLocal!;
+    const held: LocalCall[] = [];
+    routing.onLocal = (call) => void held.push(call);
+    const replies = al.send('SET a 1', `EVAL "return redis.call('set', 'secret', 1)" 2 a b`, 'RESET');
+    while (held.length === 0) await turn();
+    routing.onLocal = serve;
+    if (isDeleted) await admin.send('ACL DELUSER al');
+    for (const call of held) serve(call);
+    await replies;
+    for (const slot of harness.slots.values())
+      assert.equal(slot.begin().get(Buffer.from('secret')), undefined);
+  }
 });
 
 test('a user can access the granted tables or else the open ones, and can only be granted tables that the admin can access', async () => {

@@ -198,6 +198,8 @@ export class Request {
   readonly kind = 'request';
   /** True once the arguments have passed the spec's `validate`. */
   isValid = false;
+  /** The request that the client sent, if the node has replaced it with this one. */
+  original: Request | undefined;
   /** Computed on demand, because applying a log entry usually doesn't need the keys. */
   private cachedKeys: readonly Buffer[] | undefined;
 

@@ -193,6 +193,8 @@ const quit = {
 const reset = {
   name: 'reset',
   summary: 'Resets the connection.',
+  // Earlier scripts must run with the permissions of the user who sent them.
+  ordering: (_args, session) => orderingOfLogin(session, 'default'),
   since: '6.2.0',
   group: 'connection',
   complexity: 'O(1)',

@@ -131,13 +131,17 @@ export class ClientContext implements ClientContextView {
 
   /** The user name that CLIENT LIST shows. For the owner of a named table, this is the table's name. */
   get user(): string {
+    return this.userIn();
+  }
+
+  /** Returns the user whose rules apply to the connection's commands in a table, by default the selected one. */
+  userIn(table = this.chosenTable): string {
     if (this.aclUserName !== undefined) return this.aclUserName;
-    const { chosenTable } = this;
-    if (chosenTable === undefined || databaseNumber(chosenTable) !== undefined) return DEFAULT_USER;
+    if (table === undefined || databaseNumber(table) !== undefined) return DEFAULT_USER;
     // The default user must not escape its ACL rules by selecting a table that shares its password.
     const isRestricted =
-      this.users.all.has(DEFAULT_USER) && this.passwordSource(chosenTable)?.tableId === DEFAULT_TABLE_ID;
-    return isRestricted ? DEFAULT_USER : chosenTable.name;
+      this.users.all.has(DEFAULT_USER) && this.passwordSource(table)?.tableId === DEFAULT_TABLE_ID;
+    return isRestricted ? DEFAULT_USER : table.name;
   }
 
   /** The database number, or the table id for a named table. */
@@ -147,10 +151,15 @@ export class ClientContext implements ClientContextView {
 
   /**
    * Whether the connection counts as an operator, which may see and act on the clients of other users. It
-   * does if it may use table `default`, or is an ACL user without a list of tables.
+   * does if it may use table `default`, or is an ACL user without a list of tables. A table's owner has no
+   * rules, so it is no operator if the default user has any.
    */
   get isOperator(): boolean {
     if (this.aclUserName !== undefined) return this.users.all.get(this.aclUserName)?.tables === undefined;
+    return this.mayUseDefaultTable && (this.user === DEFAULT_USER || !this.users.isDefaultRestricted);
+  }
+
+  private get mayUseDefaultTable(): boolean {
     const defaultTable = this.deps.topology().tableById(DEFAULT_TABLE_ID);
     return defaultTable === undefined || this.mayUse(defaultTable);
   }
@@ -182,12 +191,11 @@ export class ClientContext implements ClientContextView {
   }
 
   /**
-   * Whether the user may still use the selected table. The permission may have been revoked since the table
-   * was selected.
+   * Returns whether the user may still use a table, by default the selected one. The permission may have been
+   * revoked since the table was selected.
    */
-  get mayUseSelectedTable(): boolean {
-    const { chosenTable } = this;
-    return this.aclUserName === undefined || chosenTable === undefined || this.mayUse(chosenTable);
+  mayStillUse(table = this.chosenTable): boolean {
+    return this.aclUserName === undefined || table === undefined || this.mayUse(table);
   }
 
   get noTableError(): Reply {
@@ -359,7 +367,7 @@ export class ClientContext implements ClientContextView {
   /** Returns whether the connection could use a numbered database that does not exist yet. */
   private mayUseNewDatabase(database: number): boolean {
     return this.aclUserName === undefined
-      ? this.isOperator
+      ? this.mayUseDefaultTable
       : !this.isDeniedByAcl(String(database), undefined);
   }
 

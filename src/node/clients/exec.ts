@@ -148,7 +148,7 @@ function sendToSingleSlot(
   scriptUser: ScriptUserOf,
 ): Promise<RouteOutcome> {
   const [groupId] = [...groupIds, ...watched.map((one) => one.groupId)] as number[];
-  const users = keyCommands.map(({ request }) => scriptUser(request.spec));
+  const users = keyCommands.map(({ request, table }) => scriptUser(request.spec, table));
   // Watched keys are checked in log order, so a transaction with WATCH is a write even if it only reads.
   const kind =
     watched.length > 0 || keyCommands.some(({ request }) => isWrite(request.spec)) ? 'write' : 'read';

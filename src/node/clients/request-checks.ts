@@ -112,7 +112,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     kind: 'rejects',
     isActive: ({ pubsub }) => pubsub.tracking.state !== undefined,
     appliesTo: ({ keepsCachingFlag }) => !keepsCachingFlag,
-    run: ({ pubsub }, request) => void pubsub.tracking.trackKeys(request),
+    run: ({ pubsub, transaction }, request) => void pubsub.tracking.trackKeys(request, transaction.queued),
   },
   {
     name: 'subscribed',
@@ -334,6 +334,9 @@ function runWithDatabase(
   const resolved = resolveCrossDatabase(request, ownTable ?? context.noTableError, found, port);
   if (ownTable === undefined || 'kind' in resolved) return resolved as Reply;
   if ('sameDatabase' in resolved) return client.execute(resolved.sameDatabase, respond);
+  // The default user's rules apply to its databases, even if the command comes from the owner of another table.
+  const denied = 'kind' in found ? undefined : checkPermission(client.deps, client, request, found);
+  if (denied !== undefined) return denied;
   if (transaction.isOpen) return transaction.queue(resolved.crossDatabase, MULTIPLE_SLOTS, ownTable);
   client.slots.runCrossSlot(ownTable, resolved.crossDatabase, client.withCallStats(request, respond));
   return 'resume';

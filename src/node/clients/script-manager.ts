@@ -111,14 +111,14 @@ export class ScriptManager {
   rewriteCall(request: Request, table: TableInfo): Request {
     const { tableId } = table;
     const { spec, argv } = request;
-    const [, script, ...otherArgs] = argv as [Buffer, Buffer, ...Buffer[]];
+    const script = argv[1]!;
     const scriptSpec = spec.scripts;
     if (scriptSpec?.kind !== 'call') return request;
     if (scriptSpec.identifiedBy === 'text') {
       this.cacheText(script);
       // A script flagged `no-writes` runs as a read, without a log entry.
       const isReadOnly = scriptSpec.readOnlyCommand !== undefined && declaresFlag(script, 'no-writes');
-      return (isReadOnly && buildCall(scriptSpec.readOnlyCommand!, script, otherArgs)) || request;
+      return (isReadOnly && buildCall(scriptSpec.readOnlyCommand!, script, request)) || request;
     }
     if (scriptSpec.textCommand === undefined) return request;
     const digest = script.toString('latin1').toLowerCase();
@@ -126,7 +126,7 @@ export class ScriptManager {
     const name = `${tableId} ${digest}`;
     if (text === undefined || this.loaded.has(name)) return request;
     void this.load(name, text, table);
-    return buildCall(scriptSpec.textCommand, text, otherArgs) ?? request;
+    return buildCall(scriptSpec.textCommand, text, request) ?? request;
   }
 
   run(original: Request, table: TableInfo, dispatch: Dispatch, respond: OnReply): void {
@@ -288,9 +288,11 @@ export class ScriptManager {
   }
 }
 
-function buildCall(name: string, text: Buffer, otherArgs: Args): Request | undefined {
-  const request = resolveCommand([Buffer.from(name), text, ...otherArgs]);
-  return request.kind === 'request' ? request : undefined;
+function buildCall(name: string, text: Buffer, original: Request): Request | undefined {
+  const request = resolveCommand([Buffer.from(name), text, ...original.argv.slice(2)]);
+  if (request.kind !== 'request') return undefined;
+  request.original = original;
+  return request;
 }
 
 /**

@@ -224,10 +224,10 @@ export class ClientSession implements Session, RequestHandler {
    */
   runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'resume' | 'hold' {
     // PUBLISH and EXEC preserve the request order themselves, so the next request need not wait for them. The
-    // exception is an EXEC that contains local commands or may run as a cross-slot transaction.
-    const { hasLocalCommands, mayBeCrossSlot } = this.transaction;
+    // exception is an EXEC that pauses the pipeline or may run as a cross-slot transaction.
+    const { pausesPipeline, mayBeCrossSlot } = this.transaction;
     const mayStartNext =
-      isWrite(spec) || (spec.transactionRole === 'exec' && !hasLocalCommands && !mayBeCrossSlot);
+      isWrite(spec) || (spec.transactionRole === 'exec' && !pausesPipeline && !mayBeCrossSlot);
     const reply =
       spec.ordering?.(argv, this) === undefined
         ? runLocal(spec, this, argv)
@@ -266,10 +266,11 @@ export class ClientSession implements Session, RequestHandler {
     const isRejected = 'kind' in queued;
     const recordReply = this.deps.view.commandStats.startTransaction(isRejected ? [] : queued.requests, this);
     if (isRejected) return queued;
-    const denied =
-      this.deps.topology().users && checkTransactionPermissions(this.deps, this, queued.requests);
+    const denied = this.deps.topology().users && checkTransactionPermissions(this.deps, this, queued);
     if (denied !== undefined) return denied;
-    return recordReply(await execTransaction(this, queued));
+    const reply = await execTransaction(this, queued);
+    this.pubsub.tracking.afterTransaction(queued.requests);
+    return recordReply(reply);
   }
 
   get sendsNoTouch(): boolean {
@@ -307,7 +308,7 @@ export class ClientSession implements Session, RequestHandler {
     this.transaction.memory.release();
   }
 
-  readonly scriptUser: ScriptUserOf = (spec) => findScriptUser(this.deps, this.context, spec);
+  readonly scriptUser: ScriptUserOf = (spec, table) => findScriptUser(this.deps, this.context, spec, table);
 
   // --- The `Session` interface, used by local commands -----------------------------------------------------
 

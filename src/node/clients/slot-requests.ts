@@ -221,7 +221,7 @@ export class SlotRequests implements CommandSender {
   ): void {
     const done = (outcome: RouteOutcome): void => respond(outcomeToReply(outcome));
     if (!triedReadNow) return this.route(table, slot, spec, argv, done);
-    this.send(table, slot, spec, argv, this.buildBatch(spec, argv), done);
+    this.send(table, slot, spec, argv, this.buildBatch(table, spec, argv), done);
   }
 
   private runPlan(table: TableInfo, plan: Plan, request: Request, respond: OnReply): void {
@@ -313,7 +313,7 @@ export class SlotRequests implements CommandSender {
     done: (outcome: RouteOutcome) => void,
     untilMs?: number,
   ): void {
-    const body = this.buildBatch(spec, argv);
+    const body = this.buildBatch(table, spec, argv);
     const replies = isWrite(spec)
       ? undefined
       : this.queue.readNow(table.groups[slot]!.groupId, body, expectedRangeOfSlot(table, slot));
@@ -325,8 +325,8 @@ export class SlotRequests implements CommandSender {
    * Wraps a command in a `CommandBatch`. If the client's ACL user is restricted, a script carries that user
    * along, so that the slot can check the commands that the script calls.
    */
-  private buildBatch(spec: CommandSpec, argv: Args): CommandBatch {
-    const user = spec.scripts && this.client.scriptUser(spec);
+  private buildBatch(table: TableInfo, spec: CommandSpec, argv: Args): CommandBatch {
+    const user = spec.scripts && this.client.scriptUser(spec, table);
     return user === undefined
       ? { kind: 'pipelined', commands: [argv] }
       : { kind: 'pipelined', commands: [argv], users: [user] };

@@ -12,7 +12,6 @@ import type { TrackingOptions, TrackingState, TrackingView } from '../../command
 import type { Connection } from '../../resp/connection.js';
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
-import { pushAll } from '../../util/lists.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { Subscriber } from '../pubsub/subscriptions.js';
 import { toTopic } from '../pubsub/topic.js';
@@ -35,8 +34,6 @@ export type TrackingContext = Pick<ClientContext, 'mayObserve'>;
 
 export class ClientTracking implements TrackingView, TrackingClient, Subscriber {
   state: TrackingState | undefined;
-  /** The keys that the commands queued since MULTI will read. */
-  private queuedKeys: string[] | undefined;
 
   constructor(
     private readonly deps: TrackingDeps,
@@ -75,7 +72,6 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     const { state } = this;
     if (state === undefined) return;
     this.state = undefined;
-    this.queuedKeys = undefined;
     this.pubsub().trackingTable.removeClient(this);
     const topics = state.prefixes.map((prefix) => toTopic('prefix', prefix));
     if (topics.length > 0) this.pubsub().unsubscribe(topics, this);
@@ -86,26 +82,30 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
   }
 
   /**
-   * Records the keys that a request will read, before it runs. Between MULTI and EXEC, the keys are
-   * collected, and they are recorded at EXEC. Not called for commands that must leave the effect of CLIENT
-   * CACHING to the next request (`keepsCachingFlag`).
+   * Records the keys that a request will read, before it runs. The keys of the `queued` commands of a transaction are
+   * recorded at EXEC. Not called for commands that must leave the effect of CLIENT CACHING to the next request
+   * (`keepsCachingFlag`).
    */
-  trackKeys(request: Request): void {
+  trackKeys(request: Request, queued: readonly Request[] | undefined): void {
     const { state } = this;
     if (state === undefined || state.isBroadcast) return;
-    const isTracked = state.isOptIn ? state.overridesNextRequest : !state.overridesNextRequest;
-    const readKeys = isTracked ? keysReadBy(request) : [];
-    const { transactionRole } = request.spec;
-    if (transactionRole === 'multi') this.queuedKeys = [];
-    else if (this.queuedKeys !== undefined && transactionRole !== 'exec' && transactionRole !== 'discard')
-      pushAll(this.queuedKeys, readKeys);
-    else this.recordReads(transactionRole === 'exec' ? (this.queuedKeys ?? []) : readKeys);
+    const { transactionRole: role } = request.spec;
+    if (role === 'multi' || (queued !== undefined && role !== 'exec' && role !== 'discard')) return;
+    const requests = role === 'exec' ? (queued ?? []) : [request];
+    // A queued CLIENT CACHING has not run yet, and a needless invalidation does no harm.
+    const isTracked = state.isOptIn === state.overridesNextRequest || requests.some(mayOverride);
+    const names = isTracked ? requests.flatMap(keysReadBy) : [];
+    this.endOverride();
+    if (names.length > 0) this.pubsub().trackingTable.trackReads(this, names);
   }
 
-  private recordReads(names: readonly string[]): void {
-    this.queuedKeys = undefined;
+  /** A CLIENT CACHING inside a transaction applies only to that transaction. */
+  afterTransaction(requests: readonly Request[]): void {
+    if (this.state?.overridesNextRequest && requests.some(mayOverride)) this.endOverride();
+  }
+
+  private endOverride(): void {
     if (this.state?.overridesNextRequest) this.state = { ...this.state, overridesNextRequest: false };
-    if (names.length > 0) this.pubsub().trackingTable.trackReads(this, names);
   }
 
   /**
@@ -149,6 +149,10 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     if (this.connection.protocol !== 3) return;
     this.connection.push({ kind: 'push', items: [bulk('tracking-redir-broken'), integer(state.redirect)] });
   }
+}
+
+function mayOverride({ spec }: Request): boolean {
+  return spec.keepsCachingFlag === true;
 }
 
 function keysReadBy({ spec, keys }: Request): string[] {

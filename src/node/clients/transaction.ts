@@ -103,9 +103,9 @@ export class Transaction {
     return isCrossSlot(this) || this.layout() !== this.layoutAtMulti;
   }
 
-  /** Whether any queued command is a local command, which this node handles without a slot. */
-  get hasLocalCommands(): boolean {
-    return this.requests?.some(({ spec }) => isLocal(spec)) === true;
+  /** Whether this node has work left to do for a queued command after the slots have replied. */
+  get pausesPipeline(): boolean {
+    return this.requests?.some(({ spec }) => isLocal(spec) || spec.pausesPipeline) === true;
   }
 
   begin(): Reply {
@@ -113,6 +113,11 @@ export class Transaction {
     this.requests = [];
     this.layoutAtMulti = this.layout();
     return OK;
+  }
+
+  /** The queued commands; undefined outside MULTI. */
+  get queued(): readonly Request[] | undefined {
+    return this.requests;
   }
 
   /** Number of queued commands; undefined outside MULTI. */

@@ -26,7 +26,7 @@ export interface DistTxnCommand {
  * Returns the user whose permissions a script runs with, or undefined if the user is unrestricted or the
  * command is not a script.
  */
-export type ScriptUserOf = (spec: CommandSpec) => ScriptUser | undefined;
+export type ScriptUserOf = (spec: CommandSpec, table: TableInfo) => ScriptUser | undefined;
 
 /**
  * Maximum number of attempts for a read-only transaction whose reply is lost. Retrying is safe because the
@@ -110,8 +110,8 @@ function sendToCoordinator(
     ...(isUnrestricted ? watched.flatMap(({ groupId, keys }) => keys.map(() => groupId)) : []),
   ];
   const coordinator = chooseCoordinator(groupIds, isLedLocally) ?? candidates[0]!.table.groups[0]!.groupId;
-  const commands = txnCommands.map(({ table: { tableId }, request: { spec, argv } }) => {
-    return { tableId, argv, user: scriptUser(spec) };
+  const commands = txnCommands.map(({ table, request: { spec, argv } }) => {
+    return { tableId: table.tableId, argv, user: scriptUser(spec, table) };
   });
   return sendToSlot(queue, coordinator, 'write', { kind: 'distTxn', watched, commands });
 }

@@ -7,7 +7,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { DEFAULT_TABLE_ID, type PlacementClient, type UserInfo } from '../../../cluster/topology.js';
 import { Permissions } from '../../../commands/acl/permissions.js';
-import { parseUser, type User } from '../../../commands/acl/user.js';
+import { formatSelectors, parseUser, type User } from '../../../commands/acl/user.js';
 import { CommandError } from '../../../commands/core/command-spec.js';
 import { commandRegistry } from '../../../commands/core/command-table.js';
 import type { UsersView } from '../../../commands/server/node-admin.js';
@@ -53,6 +53,11 @@ export class Users implements UsersView {
 
   get isDefaultOn(): boolean {
     return this.get('default')?.isEnabled !== false;
+  }
+
+  get isDefaultRestricted(): boolean {
+    const user = this.get('default');
+    return user !== undefined && formatSelectors(user) !== '~* &* +@all';
   }
 
   get(name: string): ParsedUser | undefined {
