@@ -142,6 +142,20 @@ test('large values are passed in and out unchanged', () => {
   assert.equal(evaluate(`return redis.sha1hex(redis.call('get', 'k'))`), JSON.stringify(digest));
 });
 
+test('a large library still runs after another script has caused the VM to be replaced', () => {
+  const library = `#!lua name=large
+    local zones = {} for i = 1, 200000 do zones['zip' .. i] = i end
+    redis.register_function('zone', function(_, args) return zones[args[1]] end)`;
+  execute(
+    slot,
+    ['function', 'load', library].map((arg) => Buffer.from(arg)),
+  );
+  assert.equal(run(slot, 'fcall zone 0 zip7'), ':7');
+  const hungry = `local s, t = string.rep('x', 2^20), {} for i = 1, 70 do t[i] = s .. i end return #t`;
+  assert.equal(evaluate(hungry), ':70');
+  assert.equal(run(slot, 'fcall zone 0 zip200000'), ':200000');
+});
+
 test('a read-only script can read but not write', () => {
   run(slot, 'set k v');
   assert.equal(run(slot, `eval_ro return(redis.call('get',KEYS[1])) 1 k`), '"v"');

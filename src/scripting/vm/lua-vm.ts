@@ -315,7 +315,7 @@ export class LuaVm {
    * Grows the memory to at least `bytes`. The limit applies to the requested size and not to the allocated
    * size, so a script fails at the same step on every node.
    */
-  private grow(bytes: number): number {
+  grow(bytes: number): number {
     if (bytes > this.bytesMax) throw new ScriptLimit('memory');
     const { memory } = this.lua;
     const wanted = Math.min(this.bytesMax, Math.max(bytes, memory.buffer.byteLength + GROW_BYTES_MIN));

@@ -56,7 +56,10 @@ export function captureSharedImage(vm: LuaVm, base: MemoryImage): MemoryImage {
 }
 
 export function restoreImage(vm: LuaVm, { segments }: MemoryImage): void {
-  // All addresses are valid, because they were in use when the image was captured and memory never shrinks.
+  // The image may come from a larger VM, which has been replaced since (`Sandbox.shrink`).
+  const last = segments.at(-1)!;
+  const end = last.at + last.bytes.length;
+  if (end > vm.memory.length) vm.grow(end);
   const { memory, lua } = vm;
   for (const { at, bytes } of segments) memory.set(bytes, at);
   lua.stackRestore(lua.emscripten_stack_get_base());
