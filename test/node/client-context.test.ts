@@ -65,6 +65,17 @@ test('a WATCH that failed for lack of a table aborts the next transaction', asyn
   assert.match(await client.send('SELECT 0', 'MULTI', 'SET k v', 'EXEC'), /\|-EXECABORT [^|]*$/);
 });
 
+test('a transaction can be the first to use a database, or to unlock a table', async () => {
+  const hash = await hashPassword('secret');
+  const client = new SessionHarness(table(0, 'default', 1, hash), table(16, 'orders', 1, hash)).connect();
+  await client.send('AUTH secret');
+  for (const name of ['5', 'orders'])
+    assert.equal(
+      await client.send('MULTI', `SELECT ${name}`, 'INCR k', 'EXEC', 'GET k'),
+      '+OK|+QUEUED|+QUEUED|*2|+OK|:1|$1|1',
+    );
+});
+
 test('after a failed SELECT, commands do not reach the previous table', async () => {
   const harness = new SessionHarness(
     table(0, 'default', 2),

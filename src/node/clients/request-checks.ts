@@ -309,7 +309,9 @@ function resolveDatabase(client: CheckedClient, request: Request, respond: Reply
   if (!(found instanceof Promise)) return runWithDatabase(client, request, found, respond);
   void found.then((table) => {
     const result = runWithDatabase(client, request, table, respond);
-    if (typeof result === 'object') client.reject(request.spec, result, respond);
+    if (typeof result !== 'object') return;
+    if (result.kind === 'error') client.reject(request.spec, result, respond);
+    else respond(result);
   });
   return 'hold';
 }
