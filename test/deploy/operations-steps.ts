@@ -429,7 +429,7 @@ const MAINTENANCE = [
       'npx talus salvage /var/lib/talus --output',
       'chown',
       'mkdir',
-      'mv /var/lib/talus/',
+      'find /var/lib/talus ',
       'mv /var/lib/talus.new/',
     ].map((start) => quote(start, {}, 3)),
     startNode(3),
