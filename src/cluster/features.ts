@@ -127,8 +127,8 @@ export const MEMBER_REBUILD_LEVEL = 8;
 export const MEASURED_TRIMS_LEVEL = 8;
 /** From this level on, `SORT` in a script claims all keys that may match its patterns. */
 export const PATTERN_CLAIMS_LEVEL = 8;
-/** From this level on, a logged script cannot resume a scan at a cursor that only some replicas remember. */
-export const SCRIPT_CURSORS_LEVEL = 8;
+/** From this level on, the effects of a log entry do not depend on the SCAN cursors that a replica remembers. */
+export const LOCAL_CURSORS_LEVEL = 8;
 /** From this level on, `XDELEX ... ACKED` reports an unacknowledged id even if it has no entry, as Redis does. */
 export const XDELEX_PENDING_LEVEL = 8;
 /** Nodes below this level do not accept the flag that marks a request as traced. */

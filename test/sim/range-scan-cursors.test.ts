@@ -52,3 +52,16 @@ for (const slots of [1, 2])
         );
       }
     }));
+
+test('a script can resume a scan inside MULTI, and behind other commands of a pipeline', () =>
+  withScriptedFailover({ by: 'range' }, async (cluster) => {
+    const client = cluster.connect();
+    await client.run(...KEYS.map((key) => `SET ${key} 0`));
+    const call = (cursor: string) => `EVAL return(redis.call('scan',ARGV[1],'count',3)) 0 ${cursor}`;
+    assert.deepEqual(await scanAll(client, (cursor) => ['MULTI', call(cursor), 'EXEC']), KEYS);
+    const [[cursor]] = (await client.run('SCAN 0 COUNT 5')) as [[string]];
+    for (let round = 0; round < 3; round++) {
+      const [, page] = await client.run(`INCR ${KEYS[0]}`, call(cursor), `GET ${KEYS[0]}`);
+      assert.deepEqual((page as unknown[])[1], KEYS.slice(5, 8));
+    }
+  }));

@@ -9,7 +9,9 @@ import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import { encodeEntry } from '../../src/slot/model/log-entry.js';
 import type { CommandBatch } from '../../src/slot/model/request-body.js';
 import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
+import { LoadProgress } from '../../src/slot/state/scan/scan-index-loader.js';
 import { ReadView } from '../../src/slot/state/view.js';
+import { WriteTxn } from '../../src/slot/state/write-txn.js';
 import { runOrFault, StateHarness } from './state-harness.js';
 import { argv, tinyMachine } from './tiny-machine.js';
 
@@ -113,6 +115,19 @@ test('a scan within an entry loads and removes cold expired keys', async () => {
   const [replies] = await harness.append(entry(60, atomic('scan 0 5000', 'size')));
   assert.deepEqual(replies, ['end: stays', '1']);
   assert.equal(harness.state.keys, 1);
+});
+
+test('a logged scan from a position that only some replicas know leaves expired keys in place', async () => {
+  const harness = await openHarness();
+  await harness.append(entry(1, pipelined('set k v', 'expire k 50')));
+  const sizeAfterScan = (isLocal: boolean): number => {
+    const txn = new WriteTxn(harness.state, 60, new LoadProgress(), { index: 2, allocated: 0 });
+    assert.deepEqual(txn.scan({ from: 0, count: 10, isLocal }).keys, []);
+    return txn.size();
+  };
+  // This read loads the scan index.
+  await harness.read('scan 0 10');
+  assert.deepEqual([sizeAfterScan(true), sizeAfterScan(false)], [1, 0]);
 });
 
 test('a read requests a clock entry before it reports a newly expired key', async () => {

@@ -128,6 +128,7 @@ function scanByName(view: View, cursor: Buffer, options: ScanOptions, issued?: S
     to,
     count: options.count,
     filter: patternFilter(options.pattern),
+    isLocal: nameInCursor(cursor) === undefined,
   };
   if (!isBefore(request.from, to)) return array([bulk('0'), array([])]);
   const page = view.scan(request);

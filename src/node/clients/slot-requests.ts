@@ -137,9 +137,9 @@ export class SlotRequests implements CommandSender {
       return 'resume';
     }
     const { routes } = this.deps.scripts;
-    // In a table that has only ever had one slot, every script is assumed to be `singleSlot`, and the cache
-    // is skipped. That assumption can be wrong only if the table is split while the call is in flight.
-    const name = wasNeverSplit(table) ? undefined : routeCacheKey(table, original);
+    // Where every script is assumed to be `singleSlot`, the cache is skipped. That assumption can be wrong
+    // only if the table is split while the call is in flight.
+    const name = runsScriptsInOneSlot(table) ? undefined : routeCacheKey(table, original);
     const route = name === undefined ? 'singleSlot' : routes.get(name);
     let requestCountAtSend = 0;
     const dispatch = (request: Request, done: OnReply): void => {
@@ -171,7 +171,7 @@ export class SlotRequests implements CommandSender {
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) return plan.redirect;
     const mayBeCrossSlot =
-      request.spec.group === 'scripting' && !wasNeverSplit(table) && !targetsAllSlots(request);
+      request.spec.group === 'scripting' && !runsScriptsInOneSlot(table) && !targetsAllSlots(request);
     if (this.allowsCrossSlot && mayBeCrossSlot) return MULTIPLE_SLOTS;
     if (plan.kind === 'one') return table.groups[plan.slot]!.groupId;
     const hasSeveralKeys = plan.kind === 'crossSlot' || request.keys.length > 1;
@@ -390,10 +390,11 @@ export class SlotRequests implements CommandSender {
 /**
  * Returns whether the table was created with one slot and has never been split. (`starts`, the list of slot
  * boundaries, is absent until the first split.) A table that was merged back into one slot does not qualify:
- * its slot has an explicit key range, and so still fails a script that needs the whole table.
+ * its slot has an explicit key range, and so still fails a script that needs the whole table. Nor does a
+ * range-partitioned table, whose slot fails a script that resumes a SCAN.
  */
-function wasNeverSplit({ slots, starts }: TableInfo): boolean {
-  return slots === 1 && starts === undefined;
+function runsScriptsInOneSlot(table: TableInfo): boolean {
+  return table.slots === 1 && table.starts === undefined && !isByRange(table);
 }
 
 /**

@@ -127,9 +127,9 @@ export class TableTxn extends WriteTxn {
    */
   override claimKeys(): void {}
 
-  /** Only the coordinator runs the scripts, so they may use any cursor that it remembers. */
-  override get scriptCursors(): undefined {
-    return undefined;
+  /** Only the coordinator runs the commands, so they may use any cursor that it remembers. */
+  protected override get avoidsLocalCursors(): boolean {
+    return false;
   }
 
   override putInternal(): never {

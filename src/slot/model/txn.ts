@@ -107,6 +107,8 @@ export interface ScanRange {
   readonly isBackwards?: boolean;
   /** Keys that the filter rejects still count toward `count`, but may be omitted from the result. */
   readonly filter?: KeyFilter | undefined;
+  /** True if `from` can differ between replicas, in which case a logged scan must not delete expired keys. */
+  readonly isLocal?: boolean;
 }
 
 /** Returns true if the key stored in `bytes` between offsets `from` and `to` should be included. */
@@ -186,7 +188,7 @@ export interface View {
    * has evicted it.
    */
   nameForCursor(cursor: number): string | undefined;
-  /** The cursors that this attempt's scripts have received. It is defined if every replica runs them. */
+  /** The cursors that this attempt's scripts have received. It is defined only if every replica runs them. */
   readonly scriptCursors?: Set<number> | undefined;
   /** Returns a handle to the string at the key. A missing key reads as an empty string. */
   text(key: Buffer): Text;

@@ -161,6 +161,11 @@ export abstract class BaseView implements View, PageReader {
       : undefined;
   }
 
+  /** True if every replica runs the command, so its effects must not depend on the cursors that one remembers. */
+  protected get avoidsLocalCursors(): boolean {
+    return false;
+  }
+
   cursorForName(name: string): number {
     return this.state.order.cursors.cursorFor(name);
   }
@@ -384,7 +389,7 @@ export abstract class BaseView implements View, PageReader {
   private buildScanPage(
     entries: readonly ScanEntry[],
     pageNext: ScanPosition | undefined,
-    { count, isBackwards }: ScanRange,
+    { count, isBackwards, isLocal }: ScanRange,
   ): ScanPage {
     const keys: ScanEntry[] = [];
     let previous: ScanPosition | undefined;
@@ -393,8 +398,8 @@ export abstract class BaseView implements View, PageReader {
       if (keys.length >= count && position !== previous)
         return { keys, next: isBackwards ? previous : position };
       previous = position;
-      if (this.isExpired(expireAtMs)) this.onExpiredKey(key, expireAtMs);
-      else keys.push(entry);
+      if (!this.isExpired(expireAtMs)) keys.push(entry);
+      else if (!(isLocal && this.avoidsLocalCursors)) this.onExpiredKey(key, expireAtMs);
     }
     return { keys, next: pageNext };
   }

@@ -17,10 +17,10 @@
 
 import {
   FEATURE_LEVEL,
+  LOCAL_CURSORS_LEVEL,
   MEASURED_TRIMS_LEVEL,
   MEMBER_REBUILD_LEVEL,
   PATTERN_CLAIMS_LEVEL,
-  SCRIPT_CURSORS_LEVEL,
   TABLE_LIMITS_LEVEL,
   UNCHANGED_HASH_WRITES_LEVEL,
 } from '../../cluster/features.js';
@@ -129,8 +129,12 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return this.featureLevel >= UNCHANGED_HASH_WRITES_LEVEL;
   }
 
+  protected override get avoidsLocalCursors(): boolean {
+    return this.featureLevel >= LOCAL_CURSORS_LEVEL;
+  }
+
   get scriptCursors(): Set<number> | undefined {
-    if (this.featureLevel >= SCRIPT_CURSORS_LEVEL) this.cursors ??= new Set();
+    if (this.avoidsLocalCursors) this.cursors ??= new Set();
     return this.cursors;
   }
 
