@@ -10,7 +10,7 @@
 import { formatDouble } from '../resp/number.js';
 import { array, error, integer, latin1, map, NULL, type Reply, simple } from '../resp/reply.js';
 import { toInt64 } from './libraries/numbers.js';
-import type { LuaHost } from './lua-host.js';
+import { countCopy, type LuaHost } from './lua-host.js';
 import { type LuaState, TYPE } from './vm/lua-vm.js';
 
 type Entries = readonly (readonly [Reply, Reply])[];
@@ -160,6 +160,7 @@ const TOO_DEEP = error('ERR reached lua stack limit');
 export function popReply(host: LuaHost, state: LuaState, depth = 0): Reply {
   const { vm } = host;
   const { lua } = vm;
+  if (depth === 0) host.copiedBytes = 0;
   if (depth === NESTING_MAX || lua.lua_checkstack(state, 4) === 0) {
     lua.lua_settop(state, -2);
     return TOO_DEEP;
@@ -175,7 +176,7 @@ function convertValue(host: LuaHost, state: LuaState, depth: number): Reply {
   const { lua } = vm;
   switch (lua.lua_type(state, -1)) {
     case TYPE.string:
-      return { kind: 'bulk', bytes: vm.bytes(state, -1)! };
+      return { kind: 'bulk', bytes: countCopy(host, vm.bytes(state, -1)!) };
     case TYPE.number:
       return integer(toInteger(lua.lua_tonumber(state, -1)));
     case TYPE.boolean: {
@@ -245,7 +246,7 @@ function convertTagField(
   } else if (name === 'double') {
     reply = { kind: 'double', value: lua.lua_tonumber(state, -1) };
   } else {
-    const text = vm.text(state, -1)!;
+    const text = countCopy(host, vm.text(state, -1)!);
     reply =
       name === 'big_number'
         ? latin1(text)
@@ -270,12 +271,13 @@ function popMembers(host: LuaHost, state: LuaState, name: 'map' | 'set', depth: 
   return name === 'map' ? map(entries) : { kind: 'set', items: entries.map(([item]) => item) };
 }
 
-function convertVerbatim({ vm }: LuaHost, state: LuaState): Reply | undefined {
+function convertVerbatim(host: LuaHost, state: LuaState): Reply | undefined {
+  const { vm } = host;
   const field = (name: string): Buffer | undefined => {
     vm.pushText(state, name);
     vm.lua.lua_rawget(state, -2);
     const isText = vm.lua.lua_type(state, -1) === TYPE.string;
-    const bytes = isText ? vm.bytes(state, -1) : undefined;
+    const bytes = isText ? countCopy(host, vm.bytes(state, -1)!) : undefined;
     vm.lua.lua_settop(state, -2);
     return bytes;
   };

@@ -13,11 +13,9 @@
 import { RuntimeError, type WasmModule } from '../util/web-assembly.js';
 import { LuaEnvironment, type RedisProfile } from './environment.js';
 import type { CommandExecutor, LuaHost } from './lua-host.js';
-import { LuaVm, orFatal, ScriptLimit } from './vm/lua-vm.js';
+import { LuaVm, MEMORY_BYTES_MAX, orFatal, ScriptLimit } from './vm/lua-vm.js';
 import { captureFullImage, captureSharedImage, type MemoryImage, restoreImage } from './vm/memory-image.js';
 
-/** A script that needs more memory than this is aborted. */
-const MEMORY_BYTES_MAX = 256 * 1_048_576;
 const COLLECT_GARBAGE = 2;
 
 export class Sandbox {
@@ -30,7 +28,7 @@ export class Sandbox {
     profile: RedisProfile,
   ) {
     // The host functions need the VM, and the VM is created from them, so `vm` is assigned afterwards.
-    this.host = { executor: undefined, protocol: 2 } as unknown as LuaHost;
+    this.host = { executor: undefined, protocol: 2, copiedBytes: 0 } as unknown as LuaHost;
     this.environment = new LuaEnvironment(this.host, profile);
     this.host.vm = this.newVm();
     this.environment.build();

@@ -90,6 +90,10 @@ const ENDLESS: readonly string[] = [
   `string.find(string.rep('a', 5000), string.rep('a-', 2000))`,
   `local t = {} while true do t[#t + 1] = string.rep('x', 1000) .. #t end`,
   `local s = 'x' while true do s = s .. s end`,
+  // The VM stores the string once, but these would copy it 5,000 times.
+  ...['cmsgpack.pack(t)', 'do return t end', `redis.call('rpush', 'l', unpack(t))`].map(
+    (use) => `local s, t = string.rep('x', 2^22), {} for i = 1, 5000 do t[i] = s end ${use}`,
+  ),
 ];
 
 test('a script that exceeds its limits is aborted with an error and has no effect', () => {

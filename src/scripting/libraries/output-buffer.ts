@@ -1,5 +1,5 @@
 /** A reusable, growable byte buffer in which the Lua libraries build their output. */
-import type { LuaVm } from '../vm/lua-vm.js';
+import { type LuaVm, MEMORY_BYTES_MAX, ScriptLimit } from '../vm/lua-vm.js';
 
 const RETAINED_BYTES_MAX = 1_048_576;
 
@@ -64,8 +64,10 @@ export class OutputBuffer {
 
   private reserve(count: number): void {
     if (this.length + count <= this.buffer.length) return;
+    // The output is for the VM, which could not hold it.
+    if (this.length + count > MEMORY_BYTES_MAX) throw new ScriptLimit('memory');
     const { bytes } = this;
-    this.allocate(Math.max(this.buffer.length * 2, this.length + count));
+    this.allocate(Math.min(MEMORY_BYTES_MAX, Math.max(this.buffer.length * 2, this.length + count)));
     bytes.copy(this.buffer);
   }
 

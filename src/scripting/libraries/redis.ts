@@ -6,7 +6,7 @@ import { usesRedis74Behavior } from '../../commands/core/feature-levels.js';
 import { formatDouble } from '../../resp/number.js';
 import type { Reply } from '../../resp/reply.js';
 import { sha1Hex } from '../../util/hashes.js';
-import type { CommandExecutor, LuaHost, LuaLibrary } from '../lua-host.js';
+import { type CommandExecutor, countCopy, type LuaHost, type LuaLibrary } from '../lua-host.js';
 import { pushError, pushReply } from '../reply-conversion.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 
@@ -141,14 +141,16 @@ function isError(reply: Reply, { protocol }: LuaHost, { context }: CommandExecut
 }
 
 /** Returns the command's arguments from the Lua stack, or an error message if they are invalid. */
-function readCommandArgs({ vm }: LuaHost, state: LuaState): Buffer[] | string {
+function readCommandArgs(host: LuaHost, state: LuaState): Buffer[] | string {
+  const { vm } = host;
+  host.copiedBytes = 0;
   const { lua } = vm;
   const count = lua.lua_gettop(state);
   if (count === 0) return 'Please specify at least one argument for this redis lib call';
   const argv = new Array<Buffer>(count);
   for (let at = 0; at < count; at++) {
     const type = lua.lua_type(state, at + 1);
-    if (type === TYPE.string) argv[at] = vm.bytes(state, at + 1)!;
+    if (type === TYPE.string) argv[at] = countCopy(host, vm.bytes(state, at + 1)!);
     // Lua's own conversion of numbers to strings would lose precision.
     else if (type === TYPE.number) argv[at] = Buffer.from(formatDouble(lua.lua_tonumber(state, at + 1)));
     else return 'Lua redis lib command arguments must be strings or integers';

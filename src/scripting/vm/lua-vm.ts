@@ -25,6 +25,9 @@ import type { LuaExports, LuaState } from './lua-exports.js';
 
 export type { HostFunction, LuaState };
 
+/** A script that needs more memory than this is aborted. */
+export const MEMORY_BYTES_MAX = 256 * 1_048_576;
+
 /** Thrown when a script exceeds its instruction, memory or recursion limit. */
 export class ScriptLimit extends Error {
   override readonly name = 'ScriptLimit';
