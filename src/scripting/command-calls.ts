@@ -168,7 +168,8 @@ export class CommandCalls implements CommandExecutor {
     const argv = rewriteArgsForScript(spec.name, originalArgv, environment.view);
     if (isRead(spec))
       return this.runCommand(request, () =>
-        spec.readDeterministic !== undefined && environment.kind === 'write'
+        spec.readDeterministic !== undefined &&
+        (environment.kind === 'write' || environment.view.avoidsLocalState)
           ? spec.readDeterministic(environment.view, argv)
           : spec.read(environment.view, argv, environment.context, engine),
       );

@@ -65,3 +65,20 @@ test('a script can resume a scan inside MULTI, and behind other commands of a pi
       assert.deepEqual((page as unknown[])[1], KEYS.slice(5, 8));
     }
   }));
+
+test('a transaction with other scripts still runs in the only slot of a range-partitioned table', () =>
+  withScriptedFailover({ by: 'range' }, async (cluster) => {
+    const library = "#!lua\tname=library\nredis.register_function('seven',function()return(7)end)";
+    const replies = await cluster.connect().run('MULTI', `FUNCTION LOAD ${library}`, 'FCALL seven 0', 'EXEC');
+    assert.deepEqual(replies.at(-1), ['library', 7]);
+  }));
+
+test('a read-only script in a logged transaction does not resume at a cursor that only the leader knows', () =>
+  withScriptedFailover({ by: 'range' }, async (cluster) => {
+    const client = cluster.connect();
+    await client.run(...KEYS.map((key) => `SET ${key} 0`));
+    const [[cursor]] = (await client.run('SCAN 0 COUNT 5')) as [[string]];
+    const script = `return(redis.call('scan','${cursor}'))`;
+    const replies = await client.run('MULTI', `EVAL_RO ${script} 0`, 'SET other 1', 'EXEC');
+    assert.match(String(replies.at(-1)), /^ERR Script attempted to access a non local key.*,OK$/);
+  }));

@@ -213,7 +213,7 @@ export interface ReadCommand extends SlotCommand {
    * Replaces `read` outside transactions and scripts, where the command does not have to finish in one step.
    */
   readStandalone?(view: View, args: Args, ctx: ReadContext): Reply;
-  /** Replaces `read` in scripts that may write, if its reply can differ between replicas. */
+  /** Replaces `read` in scripts that may write or are logged, if its reply can differ between replicas. */
   readDeterministic?(view: View, args: Args): Reply;
 }
 

@@ -19,6 +19,7 @@ import { isRead, isWrite, type Request, resolveCommand } from '../../commands/co
 import { error, type Reply } from '../../resp/reply.js';
 import type { CommandBatch } from '../../slot/model/request-body.js';
 import { expectedRangeOfSlot, isByRange, slotOfKey } from '../../slot/model/table-layout.js';
+import { CURSOR_DIGITS_MAX, isCursorOfGroup } from '../../slot/state/scan/cursors.js';
 import { CROSS_SLOT, outcomeToReply } from '../routing/error-replies.js';
 import { scanRange } from '../routing/range-scan.js';
 import { type CommandSender, MOVED, type RouteOutcome } from '../routing/route.js';
@@ -137,9 +138,9 @@ export class SlotRequests implements CommandSender {
       return 'resume';
     }
     const { routes } = this.deps.scripts;
-    // Where every script is assumed to be `singleSlot`, the cache is skipped. That assumption can be wrong
-    // only if the table is split while the call is in flight.
-    const name = runsScriptsInOneSlot(table) ? undefined : routeCacheKey(table, original);
+    // Where the script is assumed to be `singleSlot`, the cache is skipped. That assumption can be wrong if the
+    // table is split while the call is in flight, or if the script reads a SCAN cursor from a key.
+    const name = expectsOneSlot(table, original) ? undefined : routeCacheKey(table, original);
     const route = name === undefined ? 'singleSlot' : routes.get(name);
     let requestCountAtSend = 0;
     const dispatch = (request: Request, done: OnReply): void => {
@@ -171,7 +172,7 @@ export class SlotRequests implements CommandSender {
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) return plan.redirect;
     const mayBeCrossSlot =
-      request.spec.group === 'scripting' && !runsScriptsInOneSlot(table) && !targetsAllSlots(request);
+      request.spec.group === 'scripting' && !expectsOneSlot(table, request) && !targetsAllSlots(request);
     if (this.allowsCrossSlot && mayBeCrossSlot) return MULTIPLE_SLOTS;
     if (plan.kind === 'one') return table.groups[plan.slot]!.groupId;
     const hasSeveralKeys = plan.kind === 'crossSlot' || request.keys.length > 1;
@@ -388,13 +389,17 @@ export class SlotRequests implements CommandSender {
 }
 
 /**
- * Returns whether the table was created with one slot and has never been split. (`starts`, the list of slot
- * boundaries, is absent until the first split.) A table that was merged back into one slot does not qualify:
- * its slot has an explicit key range, and so still fails a script that needs the whole table. Nor does a
- * range-partitioned table, whose slot fails a script that resumes a SCAN.
+ * Returns whether a script should not need a cross-slot transaction. The table must have been created with one slot
+ * and never split. (`starts`, the list of slot boundaries, is absent until the first split.) A table that was merged
+ * back into one slot does not qualify: its slot has an explicit key range, and so still fails a script that needs the
+ * whole table. The slot of a range-partitioned table also fails a script that resumes a SCAN at one of its cursors.
  */
-function runsScriptsInOneSlot(table: TableInfo): boolean {
-  return table.slots === 1 && table.starts === undefined && !isByRange(table);
+function expectsOneSlot(table: TableInfo, { argv }: Request): boolean {
+  if (table.slots > 1 || table.starts !== undefined) return false;
+  const isCursor = (arg: Buffer): boolean =>
+    arg.length <= CURSOR_DIGITS_MAX &&
+    isCursorOfGroup(Number(arg.toString('latin1')), table.groups[0]!.groupId);
+  return !isByRange(table) || !argv.some(isCursor);
 }
 
 /**

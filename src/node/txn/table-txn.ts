@@ -128,7 +128,7 @@ export class TableTxn extends WriteTxn {
   override claimKeys(): void {}
 
   /** Only the coordinator runs the commands, so they may use any cursor that it remembers. */
-  protected override get avoidsLocalCursors(): boolean {
+  override get avoidsLocalState(): boolean {
     return false;
   }
 

@@ -188,7 +188,9 @@ export interface View {
    * has evicted it.
    */
   nameForCursor(cursor: number): string | undefined;
-  /** The cursors that this attempt's scripts have received. It is defined only if every replica runs them. */
+  /** True if every replica runs the command. Even a read then has effects, because it deletes expired keys. */
+  readonly avoidsLocalState?: boolean;
+  /** The cursors that this attempt's scripts have received. It is defined only if `avoidsLocalState` is set. */
   readonly scriptCursors?: Set<number> | undefined;
   /** Returns a handle to the string at the key. A missing key reads as an empty string. */
   text(key: Buffer): Text;

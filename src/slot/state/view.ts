@@ -161,8 +161,7 @@ export abstract class BaseView implements View, PageReader {
       : undefined;
   }
 
-  /** True if every replica runs the command, so its effects must not depend on the cursors that one remembers. */
-  protected get avoidsLocalCursors(): boolean {
+  get avoidsLocalState(): boolean {
     return false;
   }
 
@@ -399,7 +398,7 @@ export abstract class BaseView implements View, PageReader {
         return { keys, next: isBackwards ? previous : position };
       previous = position;
       if (!this.isExpired(expireAtMs)) keys.push(entry);
-      else if (!(isLocal && this.avoidsLocalCursors)) this.onExpiredKey(key, expireAtMs);
+      else if (!(isLocal && this.avoidsLocalState)) this.onExpiredKey(key, expireAtMs);
     }
     return { keys, next: pageNext };
   }

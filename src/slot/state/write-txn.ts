@@ -129,12 +129,12 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return this.featureLevel >= UNCHANGED_HASH_WRITES_LEVEL;
   }
 
-  protected override get avoidsLocalCursors(): boolean {
+  override get avoidsLocalState(): boolean {
     return this.featureLevel >= LOCAL_CURSORS_LEVEL;
   }
 
   get scriptCursors(): Set<number> | undefined {
-    if (this.avoidsLocalCursors) this.cursors ??= new Set();
+    if (this.avoidsLocalState) this.cursors ??= new Set();
     return this.cursors;
   }
 
