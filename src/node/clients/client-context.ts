@@ -151,8 +151,8 @@ export class ClientContext implements ClientContextView {
 
   /**
    * Whether the connection counts as an operator, which may see and act on the clients of other users. It
-   * does if it may use table `default`, or is an ACL user without a list of tables. A table's owner has no
-   * rules, so it is no operator if the default user has any.
+   * does if it may use table `default`, or is an ACL user without a list of tables. If the default user is
+   * restricted, a table's owner is not an operator, because it would bypass those restrictions.
    */
   get isOperator(): boolean {
     if (this.aclUserName !== undefined) return this.users.all.get(this.aclUserName)?.tables === undefined;

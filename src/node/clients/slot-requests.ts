@@ -389,7 +389,7 @@ export class SlotRequests implements CommandSender {
 }
 
 /**
- * Returns whether a script should not need a cross-slot transaction. The table must have been created with one slot
+ * Returns whether a script is expected to run in one slot. The table must have been created with one slot
  * and never split. (`starts`, the list of slot boundaries, is absent until the first split.) A table that was merged
  * back into one slot does not qualify: its slot has an explicit key range, and so still fails a script that needs the
  * whole table. The slot of a range-partitioned table also fails a script that resumes a SCAN at one of its cursors.

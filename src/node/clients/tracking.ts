@@ -151,6 +151,7 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
   }
 }
 
+/** CLIENT CACHING has no flag of its own, so any CLIENT subcommand counts. */
 function mayOverride({ spec }: Request): boolean {
   return spec.keepsCachingFlag === true;
 }

@@ -120,11 +120,6 @@ export class Transaction {
     return this.requests;
   }
 
-  /** Number of queued commands; undefined outside MULTI. */
-  get queuedCount(): number | undefined {
-    return this.requests?.length;
-  }
-
   get writes(): boolean {
     return this.requests?.some(mayWrite) === true;
   }

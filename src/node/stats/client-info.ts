@@ -33,9 +33,9 @@ export interface ClientInfo {
     readonly isUserDeleted: boolean;
     mayUseSubscriptions(subscriptions: readonly Subscription[]): boolean;
   };
-  /** `queuedCount` is the number of commands in the open transaction, or undefined outside MULTI. */
+  /** `queued` holds the commands of the open transaction, and is undefined outside MULTI. */
   readonly transaction: {
-    readonly queuedCount: number | undefined;
+    readonly queued: readonly unknown[] | undefined;
     readonly watched: readonly { readonly groupId: number; readonly keys: readonly Buffer[] }[];
   };
   readonly blocked: {
@@ -73,7 +73,7 @@ export function formatClientInfo(client: ClientInfo, nowMs: number, currentArgs:
     ['sub', channel],
     ['psub', pattern],
     ['ssub', shard],
-    ['multi', transaction.queuedCount ?? -1],
+    ['multi', transaction.queued?.length ?? -1],
     ['watch', watchedKeys(client).length],
     ['qbuf', received],
     ['qbuf-free', 0],
@@ -115,7 +115,7 @@ function clientFlags({ noTouch, blocked, pubsub, transaction }: ClientInfo): str
   const { state } = pubsub.tracking;
   const flags = [
     pubsub.isSubscribed && 'P',
-    transaction.queuedCount !== undefined && 'x',
+    transaction.queued !== undefined && 'x',
     blocked.isWaiting && 'b',
     state !== undefined && 't',
     state?.isRedirectBroken && 'R',
