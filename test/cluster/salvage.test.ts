@@ -27,6 +27,7 @@ const WAIT_MS = 60_000;
 const DOCUMENTS = Array.from({ length: 300 }, (_, at) => `doc:${at}`);
 const bodyOf = (key: string): string => textOf(key, key === 'doc:0' ? 5000 : 70);
 const ODD_KEY = 'odd\n"key';
+const INDEX_OPTIONS = { docs: [], unscanned: ['SKIPINITIALSCAN'] };
 const ITEMS = Array.from({ length: 40 }, (_, at) => textOf(`item${at}`, 1000));
 const ALL_KEYS = [...DOCUMENTS, ODD_KEY, 'list', 'early', 'late', 'last'];
 
@@ -42,7 +43,8 @@ before(async () => {
   cluster = await TalusCluster.start({ nodes: 1, environment });
   directory = cluster.nodeDirectory(1);
   client = await cluster.connect();
-  await client.query('FT.CREATE', 'docs', 'PREFIX', '1', 'doc:', 'SCHEMA', 'tag', 'TAG');
+  for (const [name, options] of Object.entries(INDEX_OPTIONS))
+    await client.query('FT.CREATE', name, 'PREFIX', '1', 'doc:', ...options, 'SCHEMA', 'tag', 'TAG');
   await Promise.all(DOCUMENTS.map((key) => client.query('HSET', key, 'tag', 'x', 'body', bodyOf(key))));
   await client.query('RPUSH', 'list', ...ITEMS);
   for (const key of [ODD_KEY, 'dead']) await client.query('SET', key, textOf(key, 5000), 'EX', '100000');
@@ -109,7 +111,7 @@ async function salvageAndStart(...args: readonly string[]): Promise<Report> {
   return { ...JSON.parse(stdout), code };
 }
 
-/** Checks the values, the key count and the index against the keys that exist. Returns the other keys. */
+/** Checks the values, the key count and the indexes against the keys that exist. Returns the other keys. */
 async function findMissingKeys(): Promise<string[]> {
   const keys = (await client.query('KEYS', '*')) as string[];
   assert.equal(await client.query('DBSIZE'), keys.length);
@@ -119,9 +121,11 @@ async function findMissingKeys(): Promise<string[]> {
     documents.map(bodyOf),
   );
   if (keys.includes('list')) assert.deepEqual(await client.query('LRANGE', 'list', '0', '-1'), ITEMS);
-  const search = (): Promise<unknown> => client.query('FT.SEARCH', 'docs', '@tag:{x}', 'LIMIT', '0', '0');
-  await waitUntil(async () => String(await search()) === `${documents.length}`, WAIT_MS);
-  assert.deepEqual(await search(), [documents.length]);
+  for (const name of Object.keys(INDEX_OPTIONS)) {
+    const search = (): Promise<unknown> => client.query('FT.SEARCH', name, '@tag:{x}', 'LIMIT', '0', '0');
+    await waitUntil(async () => String(await search()) === `${documents.length}`, WAIT_MS);
+    assert.deepEqual(await search(), [documents.length]);
+  }
   assert.equal(await client.query('RPUSH', 'new', ...ITEMS), ITEMS.length);
   await client.query('SAVE');
   return ALL_KEYS.filter((key) => !keys.includes(key));

@@ -22,7 +22,6 @@ import {
   readIndexRecord,
   readManifest,
   readNextRunId,
-  type ScanProgress,
   storedRuns,
   straddles,
   usesPostings,
@@ -83,7 +82,10 @@ export function onDropAll(records: IndexRecords): void {
   adoptCatalog(records, flushed(readIndexRecord(records)).catalog, false, () => false);
 }
 
-/** Gives up an index's segments, and fills it again from the keys. */
+/**
+ * Gives up an index's segments, and fills it again from the keys. That includes the keys that SKIPINITIALSCAN left out,
+ * because only the segments knew which those were.
+ */
 export function restartIndex(
   records: IndexRecords,
   index: IndexDefinition,
@@ -92,12 +94,8 @@ export function restartIndex(
   const record = readIndexRecord(records);
   const revision = record.revision + 1;
   new Journal(records, index.id).replace();
-  writeManifest(records, index.id, { ...emptyManifest(revision), scan: scanOf(index), legacy });
+  writeManifest(records, index.id, { ...emptyManifest(revision), scan: NEW_SCAN, legacy });
   writeIndexRecord(records, { ...record, revision });
-}
-
-function scanOf(index: IndexDefinition): ScanProgress | undefined {
-  return scannedFieldCount(index) > 0 ? NEW_SCAN : undefined;
 }
 
 /** The leader divides the segments before it logs a split. Should one still have keys of both halves, both scan their keys. */
@@ -118,7 +116,7 @@ export function onSplit(records: IndexRecords, half: Interval): void {
       ...manifest,
       segments,
       journalFrom: 0,
-      scan: isComplete ? manifest.scan : scanOf(index),
+      scan: isComplete ? manifest.scan : NEW_SCAN,
     });
   }
   for (const run of storedRuns(records)) if (!isOwn(anchorOf(run))) writeBlockCount(records, run, 0);
@@ -167,7 +165,7 @@ export function onSalvage(
   const record = readIndexRecord(records);
   const { indexes } = record.catalog;
   const revision = record.revision + pendingRequests + 1;
-  const ids = indexes.filter((index) => scannedFieldCount(index) > 0).map(({ id }) => id);
+  const ids = indexes.map(({ id }) => id);
   writeIndexRecord(records, {
     ...record,
     revision,
