@@ -3,8 +3,8 @@
  * and commands on a whole table (DBSIZE, FLUSHDB, FLUSHALL).
  *
  * UNLINK is the same as DEL, because deleting a key's record is immediate regardless of the value's size.
- * TOUCH only counts keys, because Talus never evicts. FLUSHALL empties all numbered databases. In a named
- * table it acts like FLUSHDB, because that table's clients have no access to other tables.
+ * FLUSHALL empties all numbered databases. In a named table it acts like FLUSHDB, because that table's clients
+ * have no access to other tables.
  */
 import { integer, OK, type Reply, simple } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
