@@ -24,6 +24,7 @@ export interface TopologyChange {
   readonly fromEpoch: number;
   readonly epoch: number;
   readonly featureLevel?: number;
+  readonly nextGroupId?: number;
   /** Nodes that are new or have changed. */
   readonly nodes: readonly NodeInfo[];
   readonly goneNodeIds: readonly number[];
@@ -69,6 +70,7 @@ export function diffTopology(before: Topology, after: Topology): TopologyChange 
     fromEpoch: before.epoch,
     epoch: after.epoch,
     ...(after.featureLevel !== undefined && { featureLevel: after.featureLevel }),
+    ...(after.nextGroupId !== undefined && { nextGroupId: after.nextGroupId }),
     nodes: after.nodes.filter((node) => !isSameData(node, nodes.get(node.nodeId))),
     goneNodeIds: removedIds(nodes.keys(), new Set(after.nodes.map(({ nodeId }) => nodeId))),
     tables: diffs.flatMap(({ table }) => table ?? []),
@@ -80,12 +82,13 @@ export function diffTopology(before: Topology, after: Topology): TopologyChange 
 }
 
 export function applyTopologyChange(before: Topology, change: TopologyChange): Topology {
-  const { epoch, featureLevel } = change;
+  const { epoch, featureLevel, nextGroupId } = change;
   const lists = LISTS.map((name) => [name, change[name] ?? before[name] ?? []] as const);
   return {
     clusterId: before.clusterId,
     epoch,
     ...(featureLevel !== undefined && { featureLevel }),
+    ...(nextGroupId !== undefined && { nextGroupId }),
     nodes: mergeById(before.nodes, change.nodes, change.goneNodeIds, ({ nodeId }) => nodeId),
     tables: tablesAfter(before, change),
     ...Object.fromEntries(lists.filter(([, list]) => list.length > 0)),

@@ -81,7 +81,12 @@ export function withoutManagerTable(topology: Topology): Topology {
   const { tables, droppedTableIds = [] } = topology;
   const droppedIds = tables.filter(isManagerTable).map(({ tableId }) => tableId);
   if (droppedIds.length === 0) return topology;
-  return { ...topology, tables: userTables(tables), droppedTableIds: [...droppedTableIds, ...droppedIds] };
+  return {
+    ...topology,
+    nextGroupId: largestGroupId(topology) + 1,
+    tables: userTables(tables),
+    droppedTableIds: [...droppedTableIds, ...droppedIds],
+  };
 }
 
 /**
@@ -90,11 +95,10 @@ export function withoutManagerTable(topology: Topology): Topology {
  */
 export function withNewManagerTable(topology: Topology, nodeId: number): Topology {
   const without = withoutManagerTable(topology);
-  const groupIds = topology.tables.flatMap(({ groups }) => groups.map(({ groupId }) => groupId));
   const tableIds = [...topology.tables.map((table) => table.tableId), ...(topology.droppedTableIds ?? [])];
   const table = managerTable(
     Math.max(largest(tableIds), DATABASES_MAX) + IDS_SKIPPED,
-    largest(groupIds) + GROUP_IDS_SKIPPED,
+    largestGroupId(topology) + GROUP_IDS_SKIPPED,
     nodeId,
   );
   return { ...without, epoch: topology.epoch + EPOCHS_SKIPPED, tables: [...without.tables, table] };
@@ -127,7 +131,7 @@ export function buildRecoveredState(topology: Topology, commitId: string, nowMs:
       epoch: epoch + EPOCHS_SKIPPED,
       nextNodeId: largest(nodeIds) + IDS_SKIPPED,
       nextTableId: largest([...tables.map(({ tableId }) => tableId), ...droppedTableIds]) + IDS_SKIPPED,
-      nextGroupId: largest(groups.map(({ groupId }) => groupId)) + GROUP_IDS_SKIPPED,
+      nextGroupId: largestGroupId(topology) + GROUP_IDS_SKIPPED,
       ...(droppedTableIds.length > 0 && { droppedTableIds }),
       ...(operations.length > 0 && { nextOperationId: operations.length + 1 }),
       commitId,
@@ -181,6 +185,12 @@ function unfinishedDrains(
 function withLaterIncarnations(group: GroupInfo): GroupInfo {
   const nextIncarnation = Math.min((group.nextIncarnation ?? 1) + INCARNATIONS_SKIPPED, INCARNATION_MAX);
   return { ...group, members: desiredMembers(group), nextIncarnation };
+}
+
+/** Includes the groups that were dropped or merged, because nodes keep their tombstones. */
+function largestGroupId({ tables, nextGroupId = 1 }: Topology): number {
+  const groupIds = tables.flatMap(({ groups }) => groups.map(({ groupId }) => groupId));
+  return Math.max(largest(groupIds), nextGroupId - 1);
 }
 
 function largest(numbers: readonly number[]): number {

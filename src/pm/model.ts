@@ -357,6 +357,7 @@ export function buildTopology(state: State): Topology {
   return {
     clusterId: state.cluster.clusterId,
     epoch: state.cluster.epoch,
+    nextGroupId: state.cluster.nextGroupId,
     nodes: state.nodes.map(toNodeInfo),
     featureLevel: clusterFeatureLevel(state),
     tables: state.tables,

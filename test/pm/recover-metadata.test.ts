@@ -5,10 +5,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredNodeIds } from '../../src/cluster/group-members.js';
+import { isManagerTable } from '../../src/cluster/manager-table.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { buildRecoveredState, newestTopology } from '../../src/pm/initial-metadata.js';
-import { allGroups, applyChange, decodeState, encodeState } from '../../src/pm/model.js';
+import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-change.js';
+import {
+  buildRecoveredState,
+  newestTopology,
+  withNewManagerTable,
+  withoutManagerTable,
+} from '../../src/pm/initial-metadata.js';
+import { allGroups, applyChange, buildTopology, decodeState, encodeState } from '../../src/pm/model.js';
 import { planRegistration } from '../../src/pm/nodes/registration.js';
+import { decodeTopologyChange, encodeTopologyChange } from '../../src/rpc/placement/topology-change-wire.js';
+import { decodeTopology, encodeTopology } from '../../src/rpc/placement/topology-wire.js';
 import { address, PmHarness, registrationKey } from './pm-harness.js';
 
 async function lostCluster(): Promise<Topology> {
@@ -45,6 +54,27 @@ test('ID counters skip past any values that the lost PM may have assigned', asyn
   assert.ok(cluster.nextTableId > 100, 'also beyond dropped tables');
   assert.ok(cluster.nextGroupId > 100_000);
   assert.ok(tables.every(({ groups }) => groups.every((group) => group.nextIncarnation! > 10)));
+});
+
+test('repeated recoveries never reuse the ID of a group that is gone', async () => {
+  const throughWire = (before: Topology, after: Topology): Topology => {
+    const change = decodeTopologyChange(encodeTopologyChange(diffTopology(before, after)));
+    return decodeTopology(encodeTopology(applyTopologyChange(before, change)));
+  };
+  const recover = (topology: Topology) => buildRecoveredState(withoutManagerTable(topology), 'commit', 0);
+  const managerGroupOf = ({ tables }: Topology): number => tables.find(isManagerTable)!.groups[0]!.groupId;
+
+  // The first recovered PM creates a table with eight slots, drops it, and is lost too.
+  const first = recover(await lostCluster());
+  const used = first.cluster.nextGroupId + 7;
+  const later = applyChange(first, first.cluster, { cluster: { nextGroupId: used + 1 } });
+  const topology = throughWire(buildTopology(first), buildTopology(later));
+  assert.ok(recover(topology).cluster.nextGroupId > used);
+
+  const builtIn = withNewManagerTable(topology, 1);
+  assert.ok(managerGroupOf(builtIn) > used);
+  assert.ok(recover(builtIn).cluster.nextGroupId > managerGroupOf(builtIn));
+  assert.ok(managerGroupOf(withNewManagerTable(builtIn, 1)) > managerGroupOf(builtIn));
 });
 
 test("a node's first registration sets its key, and other keys are rejected afterwards", async () => {
