@@ -107,17 +107,17 @@ export class DiskPressure {
   acceptsMessage(message: Message, role: RaftStatus['role']): boolean {
     if (this.localSpace < DISK_CRITICAL || role === 'leader') return true;
     if (this.localSpace === DISK_FULL) return ACCEPTED_WHEN_FULL.has(message.kind);
-    return message.kind !== 'append' || message.entries.every(hasNoClientCommands);
+    return message.kind !== 'append' || message.entries.every(needsLittleSpace);
   }
 
   /** Returns whether the message must not be sent because its receiver has no space for the entries. */
   shouldWithhold(message: Message): boolean {
     if (this.peers.size === 0 || message.kind !== 'append') return false;
-    return this.spaceOf(nodeIdOf(message.to)) >= DISK_CRITICAL && !message.entries.every(hasNoClientCommands);
+    return this.spaceOf(nodeIdOf(message.to)) >= DISK_CRITICAL && !message.entries.every(needsLittleSpace);
   }
 }
 
-/** Returns whether the entry contains no client commands. */
-function hasNoClientCommands({ kind, data }: Entry): boolean {
+/** True for every entry without client commands, and for one whose commands take only a few bytes. */
+function needsLittleSpace({ kind, data }: Entry): boolean {
   return kind !== 'command' || data.length <= ENTRY_HEADER_BYTES_MAX;
 }
