@@ -85,6 +85,14 @@ test("CLIENT LIST shows a connection's subscription counts", async () => {
   assert.match(await client.send('CLIENT LIST'), / flags=P db=0 sub=2 psub=1 ssub=3 /);
 });
 
+test('CLIENT LIST marks monitors and READONLY connections', async () => {
+  const harness = createHarness();
+  await harness.connect().send('MONITOR');
+  await harness.connect().send('READONLY');
+  const list = await harness.connect().send('CLIENT LIST');
+  assert.deepEqual(list.match(/(?<= flags=)\w+/g), ['O', 'r', 'N']);
+});
+
 test('a client receives messages even with CLIENT REPLY OFF', async () => {
   const client = createHarness().connect();
   await client.send('HELLO 3', 'CLIENT REPLY OFF');

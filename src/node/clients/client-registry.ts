@@ -87,7 +87,7 @@ export class ClientRegistry implements ClientsView {
 
   /** Yields all clients except those in MONITOR mode. */
   private *nonMonitors(): Iterable<ClientInfo> {
-    for (const client of this.connected.values()) if (!this.monitors.has(client.connection)) yield client;
+    for (const client of this.connected.values()) if (!client.isMonitor) yield client;
   }
 
   get bufferBytes(): number {

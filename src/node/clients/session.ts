@@ -411,6 +411,10 @@ export class ClientSession implements Session, RequestHandler {
     return { count: count ?? (this.context.currentTable?.replicas ?? 1) - 1, isCommitted };
   }
 
+  get isMonitor(): boolean {
+    return this.deps.view.clients.monitors.has(this.connection);
+  }
+
   describe(currentArgs: Args): string {
     return formatClientInfo(this, this.deps.view.clients.env.cachedMonotonicMs(), currentArgs);
   }

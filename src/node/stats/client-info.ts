@@ -19,6 +19,7 @@ export interface ClientInfo {
   readonly port: Port;
   readonly isReplicaPort: boolean;
   readonly allowFollowerRead: boolean;
+  readonly isMonitor: boolean;
   readonly noTouch: boolean;
   readonly name: string;
   readonly libName: string;
@@ -111,16 +112,19 @@ export function requestBytes(argv: Args): number {
   return argv.reduce((sum, { length }) => sum + headerBytes(length) + length + 2, headerBytes(argv.length));
 }
 
-function clientFlags({ noTouch, blocked, pubsub, transaction }: ClientInfo): string {
+function clientFlags(client: ClientInfo): string {
+  const { blocked, pubsub, transaction } = client;
   const { state } = pubsub.tracking;
   const flags = [
+    client.isMonitor && 'O',
     pubsub.isSubscribed && 'P',
     transaction.queued !== undefined && 'x',
     blocked.isWaiting && 'b',
     state !== undefined && 't',
     state?.isRedirectBroken && 'R',
     state?.isBroadcast && 'B',
-    noTouch && 'T',
+    client.allowFollowerRead && !client.isReplicaPort && 'r',
+    client.noTouch && 'T',
   ];
   return flags.filter((flag) => typeof flag === 'string').join('') || 'N';
 }
