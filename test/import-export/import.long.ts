@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
-import { runTalus, spawnTalus } from '../../testkit/admin.js';
+import { spawnTalus } from '../../testkit/admin.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { startRedis } from '../../testkit/redis-server.js';
@@ -39,7 +39,7 @@ test('a million keys are imported under writes and exported again', async (conte
   assert.equal(code, 0, stderr);
   assert.ok((await assertSameData([source.port, '0'], [talus.port, '0'])) > 1_000_000);
   const directory = temporaryDirectory(context);
-  const exported = await runTalus('export', '--rdb', join(directory, 'out.rdb'), '--from', to);
+  const exported = await spawnTalus('export', '--rdb', join(directory, 'out.rdb'), '--from', to).done;
   assert.equal(exported.code, 0, exported.stderr);
   const options = ['--enable-debug-command', 'yes', '--dir', directory, '--dbfilename', 'out.rdb'];
   const second = await startRedis(context, options);
