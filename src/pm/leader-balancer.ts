@@ -20,6 +20,7 @@ import { userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, ReplicaReport, TransferOrder } from '../cluster/topology.js';
 import type { Env } from '../runtime/env.js';
 import { groupBy } from '../util/group-by.js';
+import { reportedMismatches } from './consistency/mismatches.js';
 import { placeLeaders } from './leader-balance-plan.js';
 import { type LoadedLeadership, planLeaderSwap } from './leader-swap.js';
 import type { State } from './model.js';
@@ -70,10 +71,15 @@ export class LeaderBalancer {
     const nowMs = this.env.monotonicMs();
     if (nowMs < this.nextPlanMs) return new Map();
     this.dropExpired();
+    const mismatches = reportedMismatches(state.nodes, this.nodeRegistry);
     // Skip PM's metadata table, because moving its leader would move PM leadership as well.
     const groups = userTables(state.tables).flatMap((table) => {
       const changing = splittingOrMergingGroups(table);
-      return table.groups.flatMap((group) => this.leadership(table.tableId, group, changing));
+      // Two slots that are being merged must stay with the same leader node. If replicas have diverged, new
+      // ones are copied from the leader, so only an operator may choose it.
+      const isPinned = ({ groupId }: GroupInfo): boolean =>
+        changing.has(groupId) || mismatches.get(groupId)?.hasMajority === false;
+      return table.groups.flatMap((group) => this.leadership(table.tableId, group, isPinned(group)));
     });
     const preferred = preferredNodeIds(state, this.preferredLeader);
     const isPreferred = (nodeId: number): boolean => preferred.has(nodeId);
@@ -94,17 +100,12 @@ export class LeaderBalancer {
    * Describes the group for the balancing algorithm, or returns an empty list if it has no leader. A group
    * that must keep its leader is still counted, with that leader as its only target.
    */
-  private leadership(
-    tableId: number,
-    group: GroupInfo,
-    changing: ReadonlySet<number>,
-  ): readonly LoadedLeadership[] {
+  private leadership(tableId: number, group: GroupInfo, isPinned: boolean): readonly LoadedLeadership[] {
     const leader = this.nodeRegistry.leaderOf(group.groupId);
     if (leader === undefined) return [];
     const { groupId } = group;
     const leaderNodeId = this.pending.get(groupId)?.toNodeId ?? leader.nodeId;
-    // Two slots that are being merged must stay with the same leader node.
-    const mayMove = !changing.has(groupId) && this.isStable(group, leader);
+    const mayMove = !isPinned && this.isStable(group, leader);
     const others = mayMove ? this.eligibleFollowers(group, leader) : [];
     const load = this.nodeRegistry.sustainedLoadOf(groupId);
     return [{ groupId, tableId, leaderNodeId, targetNodeIds: [leaderNodeId, ...others], load }];

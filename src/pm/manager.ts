@@ -398,7 +398,10 @@ export class Manager {
     const leader = this.nodeRegistry.leaderOf(groupId);
     if (!leader)
       throw new PmError('FAILED_PRECONDITION', `slot ${slot} of table ${table} currently has no leader`);
-    if (leader.nodeId === toNodeId) return { fromNodeId: toNodeId };
+    if (leader.nodeId === toNodeId) {
+      this.balancer.startCooldown(groupId);
+      return { fromNodeId: toNodeId };
+    }
     const role = this.nodeRegistry.replicaOf(toNodeId, groupId)?.role;
     if (!this.nodeRegistry.isAlive(toNodeId) || (role !== 'follower' && role !== 'candidate')) {
       const reason = `cannot transfer leadership: node ${toNodeId} is down or has no voting replica of slot ${slot} of table ${table}`;

@@ -386,6 +386,26 @@ test('no leader moves to a replica that has stored the log, but is far behind in
   assert.deepEqual(new Set(nodes[0]!.orders.map(({ toNodeId }) => toNodeId)), new Set([3]));
 });
 
+test('the balancer keeps the leader of diverged replicas, and one that an operator has confirmed', async () => {
+  const harness = new PmHarness();
+  const pm = await harness.pm();
+  const nodes = await threeNodes(harness, pm);
+  const [, repairable, ...diverged] = nodes[0]!.topology.tables[0]!.groups;
+  const mismatches = [repairable!, ...diverged].map((group) => ({
+    groupId: group.groupId,
+    hasMajority: group === repairable,
+    nodeIds: [1, 2, 3],
+  }));
+  for (let second = 0; second < 14; second++) {
+    for (const node of nodes)
+      pm.manager.report({ ...node.reportOf(() => 1), ...(node.nodeId === 2 && { mismatches }) });
+    if (second === 0) await pm.manager.transferLeader('default', 0, 1);
+    await harness.clock.pass(1000);
+  }
+  const moved = nodes[0]!.orders.map(({ groupId }) => groupId);
+  assert.deepEqual(moved, [repairable!.groupId]);
+});
+
 for (const fault of ['has not reported', 'was lost with unfinished transactions'])
   test(`a table is not dropped if its leader ${fault}`, async () => {
     const harness = new PmHarness();

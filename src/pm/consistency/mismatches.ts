@@ -8,19 +8,26 @@ import { slotOfGroup } from '../../slot/model/table-layout.js';
 import type { Risk } from '../health/risks.js';
 import type { State } from '../model.js';
 
-/**
- * Returns one risk (a warning for operators) for each slot for which a node reports a mismatch. A mismatch
- * without an agreeing majority takes precedence.
- */
-export function divergenceRisks(
-  { nodes, tables }: Pick<State, 'nodes' | 'tables'>,
-  view: { isAlive(nodeId: number): boolean; mismatchesOf(nodeId: number): readonly Mismatch[] },
-): readonly Risk[] {
+interface MismatchView {
+  isAlive(nodeId: number): boolean;
+  mismatchesOf(nodeId: number): readonly Mismatch[];
+}
+
+/** Returns a mismatch for each group for which a node reports one. Those without a majority take precedence. */
+export function reportedMismatches(nodes: State['nodes'], view: MismatchView): ReadonlyMap<number, Mismatch> {
   const byGroup = new Map<number, Mismatch>();
   for (const { nodeId } of nodes)
     for (const mismatch of view.isAlive(nodeId) ? view.mismatchesOf(nodeId) : [])
       if (byGroup.get(mismatch.groupId)?.hasMajority !== false) byGroup.set(mismatch.groupId, mismatch);
-  return [...byGroup.values()].flatMap((mismatch) =>
+  return byGroup;
+}
+
+/** Returns one risk (a warning for operators) for each slot with a mismatch. */
+export function divergenceRisks(
+  { nodes, tables }: Pick<State, 'nodes' | 'tables'>,
+  view: MismatchView,
+): readonly Risk[] {
+  return [...reportedMismatches(nodes, view).values()].flatMap((mismatch) =>
     tables.flatMap((table): Risk[] => {
       const slot = slotOfGroup(table, mismatch.groupId);
       if (slot === undefined) return [];
