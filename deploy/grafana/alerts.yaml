@@ -81,7 +81,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Cluster operations are stalled ({{ $value }} affected)"
-          description: "A split, merge, membership change, rebuild or requested operation is making no progress. Run `talus status` to identify it. The log of the slot's leader shows what it is waiting for."
+          description: "A split, merge, membership change, rebuild or requested operation is making no progress. Run `talus status` to identify it."
       - alert: TalusTargetDown
         expr: up{job="talus"} == 0
         for: 2m
