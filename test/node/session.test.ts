@@ -223,6 +223,18 @@ test('rejections and unknown outcomes map to error codes that a client can act o
   assert.match(await waiting, /^-CLUSTERDOWN /);
 });
 
+test('a read that shares a lost cross-slot transaction with a write gets a definite error', async () => {
+  const ownTable = table(0, 'default', 2);
+  const harness = new SessionHarness(ownTable);
+  const { routing } = harness;
+  for (const { groupId } of ownTable.groups) routing.setLeader(2, 2, groupId);
+  const keys = 'a b c d e f g h';
+  const replies = harness.connect().send(`SUNIONSTORE ${keys}`, `SUNION ${keys}`);
+  while (routing.sent.length === 0) await turn();
+  routing.down(2);
+  assert.match(await routing.clock.settle(replies), /^-UNCERTAIN [^|]*\|-TRYAGAIN /);
+});
+
 test('EXEC runs the whole transaction, even if single commands fail', async () => {
   const client = new SessionHarness(table(0, 'default', 1)).connect();
   assert.equal(

@@ -9,7 +9,7 @@
  * a single command would.
  */
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Request } from '../../commands/core/command-table.js';
+import { isWrite, type Request } from '../../commands/core/command-table.js';
 import { outcomeToReply } from '../routing/error-replies.js';
 import type { RouteOutcome } from '../routing/route.js';
 import { type ScriptUserOf, type SendDistTxnDeps, sendDistTxn } from '../routing/send-dist-txn.js';
@@ -65,12 +65,15 @@ export class DistTxnPipeline {
       for (const command of commands) await this.run([command]);
       return;
     }
-    commands.forEach(({ respond }, at) => {
-      respond(
-        outcomeToReply(outcome.kind === 'done' ? { ...outcome, replies: [outcome.replies[at]!] } : outcome),
-      );
-    });
+    for (const [at, { request, respond }] of commands.entries())
+      respond(outcomeToReply(outcomeOfCommand(outcome, request, at)));
   }
+}
+
+/** A read has no effect to be uncertain about. It cannot be sent again, because it might then see later writes. */
+function outcomeOfCommand(outcome: RouteOutcome, { spec }: Request, at: number): RouteOutcome {
+  if (outcome.kind === 'done') return { ...outcome, replies: [outcome.replies[at]!] };
+  return outcome.kind === 'unknown' && !isWrite(spec) ? { kind: 'rejected', reason: 'timeout' } : outcome;
 }
 
 /**
