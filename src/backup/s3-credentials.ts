@@ -1,5 +1,5 @@
 /**
- * Resolves the region and credentials for S3 in the same way as the AWS CLI.
+ * Resolves the region and credentials for S3. The region comes from the environment or the profile.
  *
  * Credentials come from the AWS SDK's default provider chain: profiles (static keys, assumed roles, SSO,
  * `credential_process`), a web identity, the container's role and the instance's role. The SDK reads
