@@ -379,10 +379,11 @@ export class Slot<R>
     this.wake();
   }
 
-  /** Discards the tail of the log without waiting for it to expire, except what a reachable follower needs. */
-  releaseLogTail(): void {
+  /** Discards the tail of the log before it expires, except what reachable followers and backups need. */
+  releaseLogTail({ ignoresBackups = false } = {}): void {
     if (this.isClosed || this.installer.isMemoryOutdated) return;
-    this.compactLog(this.tailExpiry.limitToReplicated(this.durableIndex));
+    const isKept = !ignoresBackups && this.disks.backupsNeedLog?.();
+    this.compactLog(isKept ? 0 : this.tailExpiry.limitToReplicated(this.durableIndex));
   }
 
   /** Reports to Raft that the snapshot transfer to `member` has ended. */
@@ -502,9 +503,8 @@ export class Slot<R>
     const upTo = logRetention.advanceCompactionIndex(
       durableIndex,
       this.peers.snapshots.retentionNeed(this),
-      this.disks.backupsNeedLog?.()
-        ? 0
-        : (expiredIndex ?? this.tailExpiry.expiredIndex(durableIndex, this.now())),
+      expiredIndex ??
+        (this.disks.backupsNeedLog?.() ? 0 : this.tailExpiry.expiredIndex(durableIndex, this.now())),
     );
     if (upTo === 0) return;
     invariant(upTo <= durableIndex, 'log compaction would discard entries after the checkpoint', {

@@ -167,7 +167,7 @@ export class DiskMonitor {
       await binlog.rotate();
     }
     await checkpointer.runRound();
-    if (!this.closed) for (const slot of replicas.all) slot.releaseLogTail();
+    if (!this.closed) for (const slot of replicas.all) slot.releaseLogTail({ ignoresBackups: true });
   }
 
   /**
