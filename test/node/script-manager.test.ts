@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { SELF } from './router-harness.js';
 import { SessionHarness, table } from './session-harness.js';
 
@@ -133,6 +134,18 @@ test('SCRIPT EXISTS and SCRIPT FLUSH in a transaction cover the scripts that the
     /\*3\|\*1\|:1\|\+OK\|\*1\|:0$/,
   );
   assert.match(await client.send(`EVALSHA ${DIGEST} 1 a`), /^-NOSCRIPT/);
+});
+
+test('EVALSHA in a transaction recovers from a SCRIPT FLUSH on another node', async () => {
+  const [harness, otherNode] = [new SessionHarness(TABLE), new SessionHarness(TABLE)];
+  const client = harness.connect();
+  await client.send(`EVAL "${SCRIPT}" 1 a`, `EVALSHA ${DIGEST} 1 a`);
+  await turn();
+  for (const [groupId, slot] of harness.slots) otherNode.slots.set(groupId, slot);
+  await otherNode.connect().send('SCRIPT FLUSH');
+  const call = () => client.send('MULTI', `EVALSHA ${DIGEST} 1 a`, 'EXEC');
+  assert.match(await call(), /\*1\|-NOSCRIPT/);
+  assert.match(await call(), /\*1\|:3$/);
 });
 
 test('a slot that lacks a library receives it on first use', async () => {
