@@ -130,6 +130,9 @@ test('DEBUG returns the same digests as Redis, and supports OBJECT and POPULATE'
     ['*8', ...values],
   );
   assert.equal(await client.send('DEBUG DIGEST'), '+cb94d018b4ed58f34ea2386433f7eb0cf83e4c59');
+  // Redis 8.8 returns this digest for a hash with an expiring field.
+  await client.send('HEXPIRE h 100 FIELDS 1 a');
+  assert.match(await client.send('DEBUG DIGEST-VALUE h'), /e08869f2e75cd2ed743ad17583d40f6892b07a2b$/);
   assert.match(
     await client.send('DEBUG OBJECT str'),
     /^\+Value at:0x0 refcount:1 encoding:int serializedlength:/,

@@ -64,7 +64,10 @@ export class DataDigest {
       case 'set':
         return part.elements.forEach((element) => void this.add(element));
       case 'hash':
-        return part.fields.forEach(({ key, value }) => void this.addTuple(key, value));
+        return part.fields.forEach(({ key, value, expireAtMs }) => {
+          const field = new DataDigest(this.sha1).chain([key, value]);
+          this.add((expireAtMs === undefined ? field : field.add(Buffer.from('!!hexpire!!'))).bytes);
+        });
       case 'zset':
         return part.members.forEach(({ member, score }) => {
           this.addTuple(member, Buffer.from(formatDouble(score)));
