@@ -20,6 +20,14 @@ const OPTIONS = [
   '--ignore-digest',
   '--no-latency',
 ];
+/** These tests are not counted, because their results depend on chance. */
+const UNRELIABLE_TESTS = [
+  // They need a garbage collection within five seconds.
+  'UNLINK can reclaim memory in background',
+  'FLUSHDB ASYNC can reclaim memory in background',
+  // It publishes on another connection without waiting for the reply to UNSUBSCRIBE.
+  'PUBLISH/SUBSCRIBE after UNSUBSCRIBE without arguments',
+];
 const HIGHEST_DATABASE = 10;
 const FILE_TIMEOUT_MS = 1_200_000;
 
@@ -53,7 +61,9 @@ test("Redis' own tests", async (context) => {
       ];
       const { code, stderr } = await run('tclsh', args, { cwd, timeoutMs: FILE_TIMEOUT_MS });
       assert.equal(code, 0, stderr);
-      const lines = readFileSync(log, 'utf8').split('\n');
+      const lines = readFileSync(log, 'utf8')
+        .split('\n')
+        .filter((line) => !UNRELIABLE_TESTS.includes(line.split('\t')[1]!));
       const withResult = (result: string) => lines.filter((line) => line.split('\t')[2] === result);
       const summary = `${withResult('ok').length} passed, and ${minimum} must`;
       subtest.diagnostic(summary);
