@@ -44,7 +44,7 @@ async function requireLocalNode(): Promise<LocalMembership> {
   const local = await findLocalMembership();
   if (local !== undefined) return local;
   throw new Error(
-    'no node owned by the current user was found on this machine; run this command on a node created by `talus init` or `talus join`, as the owner of its data directory. Talus does not manage certificates that the operator supplied',
+    'no node owned by the current user was found on this machine; run this command on a node created by `talus init` or `talus join`, as the owner of its data directory (set TALUS_DATA_DIR if you changed its location). Talus does not manage certificates that the operator supplied',
   );
 }
 
