@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { withAdmin } from '../../testkit/admin.js';
+import { TALUS, withAdmin } from '../../testkit/admin.js';
+import { Child } from '../../testkit/child.js';
 import { reasonMissing } from '../../testkit/debian.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { clusterForFile } from '../../testkit/fixtures.js';
@@ -22,6 +23,7 @@ const skip = reasonMissing('redis-server');
 let tables = 0;
 
 interface Migration {
+  readonly url: string;
   readonly source: RespClient;
   readonly target: RespClient;
   readonly table: string;
@@ -61,7 +63,19 @@ async function prepare(context: TestContext, sizeLimitBytes = 0): Promise<Migrat
     await source.query('SAVE');
     return runCli('import', ...args[kind], '--to', to, '--table', table, ...flags);
   };
-  return { source, target, table, stateDirectory, run };
+  return { url, source, target, table, stateDirectory, run };
+}
+
+/** Starts a live import in its own process, and waits for the end of the initial sync. */
+async function follow(
+  context: TestContext,
+  args: readonly string[],
+  nodeArgs: readonly string[] = [],
+): Promise<Child> {
+  const importer = new Child([process.execPath, ...nodeArgs, TALUS, 'import', ...args, '--to', to]);
+  context.after(() => importer.signal('SIGKILL'));
+  await importer.waitFor(/replication lag/);
+  return importer;
 }
 
 for (const kind of KINDS) {
@@ -176,4 +190,18 @@ test('export and import use the table that the user name selects, unless --table
   assert.equal(await copy('exported'), 'exported');
   assert.equal(await copy('exported', '--table', '0'), 'database 0');
   assert.equal(await copy('exporter:secret'), 'database 0');
+});
+
+test('a Ctrl-C that arrives twice, as under npx, completes a live import', { skip }, async (context) => {
+  const { url, source, target, table } = await prepare(context);
+  await source.query('EXPIRE', 'key:0', '3600');
+  const repeat = `process.once('SIGINT', () => process.nextTick(() => process.kill(process.pid, 'SIGINT')))`;
+  const importer = await follow(
+    context,
+    [url, '--table', table],
+    ['--import', `data:text/javascript,${repeat}`],
+  );
+  const { code, stderr } = await importer.stop('SIGINT');
+  assert.equal(code, 0, stderr);
+  assert.equal(await target.query('PEXPIRETIME', 'key:0'), await source.query('PEXPIRETIME', 'key:0'));
 });

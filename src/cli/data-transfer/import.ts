@@ -299,12 +299,9 @@ async function importLive(
   const live = new LiveImport(importer, masters, options.cutOver === true, (progress) =>
     progressLine.update(() => formatProgress(progress)),
   );
-  progressLine.print(
-    `importing from ${masters.map(({ address }) => formatAddress(address)).join(', ')}; ${stopInstructions(options)}`,
-  );
   // With --cut-over the import stops automatically and may run as a background job, which the shell would
   // suspend if it read from the terminal.
-  const removeListeners = onStopRequest(options.cutOver !== true, () => {
+  const ignoreStopRequests = await onStopRequest(options.cutOver !== true, () => {
     void live.stop().then((isStopping) => {
       if (isStopping) return progressLine.print('stopping: applying the remaining changes from the source');
       progressLine.clear();
@@ -314,6 +311,9 @@ async function importLive(
       process.exit(1);
     });
   });
+  progressLine.print(
+    `importing from ${masters.map(({ address }) => formatAddress(address)).join(', ')}; ${stopInstructions(options)}`,
+  );
   try {
     const summaries = await live.run();
     progressLine.clear();
@@ -321,7 +321,7 @@ async function importLive(
       `${[...summaries, `imported ${plural(live.progress.keys, 'key')} in the initial sync, plus all subsequent changes`].join('\n')}\n`,
     );
   } finally {
-    removeListeners();
+    ignoreStopRequests();
   }
 }
 
@@ -340,19 +340,19 @@ function formatProgress({ isStreaming, keys, bytes, lagBytes, lagSeconds }: Live
 
 /**
  * Calls `callback` on the first SIGINT, SIGTERM or, if `readsStdin` is set, line of input. A second Ctrl-C
- * terminates the process. Returns a function that removes the listeners.
+ * terminates the process. Returns a function that cancels the callback.
  */
-function onStopRequest(readsStdin: boolean, callback: () => void): () => void {
-  let isRequested = false;
+async function onStopRequest(readsStdin: boolean, callback: () => void): Promise<() => void> {
+  const { waitForStopSignal } = await import('../../runtime/process.js');
+  let isWaiting = true;
   const requestStop = (): void => {
-    if (!isRequested) callback();
-    isRequested = true;
+    if (isWaiting) callback();
+    isWaiting = false;
   };
-  process.once('SIGINT', requestStop);
-  process.once('SIGTERM', requestStop);
+  void waitForStopSignal().then(requestStop);
   const lines = readsStdin ? createInterface({ input: process.stdin }).once('line', requestStop) : undefined;
   return () => {
-    process.off('SIGINT', requestStop).off('SIGTERM', requestStop);
+    isWaiting = false;
     lines?.close();
     if (readsStdin) process.stdin.destroy();
   };
