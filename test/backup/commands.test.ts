@@ -4,6 +4,7 @@ import { readdirSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { runTalus, talusOutput } from '../../testkit/admin.js';
+import { Child } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
 
@@ -56,4 +57,20 @@ test('backups are listed, verified and restored, and the restored cluster contin
     [1, false, 2, [`backup object packs/${oldest} is corrupt`]],
   );
   assert.deepEqual(readdirSync(scratch), []);
+});
+
+test('a Ctrl-C that arrives twice, as under npx, does not interrupt the cleanup of a restore', async () => {
+  const script = `
+    import { undoOnFailure } from '${new URL('../../src/cli/data-transfer/restore-job.js', import.meta.url)}';
+    const interrupt = () => process.kill(process.pid, 'SIGINT');
+    await undoOnFailure(
+      () => new Promise(() => setInterval(interrupt, 100)),
+      () => {
+        interrupt();
+        console.log('undone');
+      },
+    );`;
+  const child = new Child([process.execPath, '--input-type=module', '--eval', script]);
+  const { stdout, stderr } = await child.waitForExit();
+  assert.deepEqual([stdout, child.process.signalCode], ['undone\n', 'SIGINT'], stderr);
 });

@@ -175,10 +175,11 @@ export async function withScratch(
 /** Calls `undo` if `work` rejects, or if a signal ends the process in the meantime. */
 export async function undoOnFailure<Result>(work: () => Promise<Result>, undo: () => void): Promise<Result> {
   const onSignal = (signal: NodeJS.Signals): void => {
+    // Under npm, one Ctrl-C arrives twice. Without a listener, the second signal would interrupt `undo`.
     undo();
-    process.kill(process.pid, signal);
+    process.off(signal, onSignal).kill(process.pid, signal);
   };
-  for (const signal of SIGNALS) process.once(signal, onSignal);
+  for (const signal of SIGNALS) process.on(signal, onSignal);
   try {
     return await work();
   } catch (error) {
