@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { encodeFileHeader } from '../../src/rdb/file-writer.js';
 import { TALUS, withAdmin } from '../../testkit/admin.js';
 import { Child } from '../../testkit/child.js';
 import { reasonMissing } from '../../testkit/debian.js';
@@ -12,6 +13,8 @@ import { type CliOutcome, runCli } from '../../testkit/in-process-cli.js';
 import { startRedis } from '../../testkit/redis-server.js';
 import { RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { rdbFile } from '../rdb/files.js';
+import { ScriptedSource } from './scripted-source.js';
 
 const KINDS = ['file', 'live', 'scan'] as const;
 const KEYS = 1000;
@@ -204,4 +207,53 @@ test('a Ctrl-C that arrives twice, as under npx, completes a live import', { ski
   const { code, stderr } = await importer.stop('SIGINT');
   assert.equal(code, 0, stderr);
   assert.equal(await target.query('PEXPIRETIME', 'key:0'), await source.query('PEXPIRETIME', 'key:0'));
+});
+
+test('a cutover without INFO succeeds, and warns that it is unconfirmed', { skip }, async (context) => {
+  const { source, target, run } = await prepare(context);
+  await source.query('ACL', 'SETUSER', 'default', '-info');
+  const { code, stdout, stderr } = await run('live');
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /warning: cannot confirm that all changes were imported: .* did not answer INFO/);
+  assert.doesNotMatch(stderr, /lag: 0/);
+  assert.doesNotMatch(stdout, /all subsequent changes/);
+  assert.equal(await target.query('DBSIZE'), KEYS);
+});
+
+test('a cutover without INFO does not take a stalled target for an idle source', {
+  skip,
+}, async (context) => {
+  const { url, source, target, table } = await prepare(context);
+  await source.query('ACL', 'SETUSER', 'default', '-info');
+  await source.query('FLUSHALL');
+  // These writes keep the import from finishing early.
+  const writes = setInterval(() => void source.query('INCR', 'counter'), 200);
+  context.after(() => clearInterval(writes));
+  const importer = await follow(context, [url, '--table', table, '--cut-over']);
+  await target.query('CLIENT', 'PAUSE', '6000', 'WRITE');
+  // This is more than the import queues, so the last keys wait in the connection to the source.
+  const count = 24;
+  for (let at = 0; at < count; at++)
+    await source.query('SETRANGE', `large:${at}`, '0', 'x'.repeat(1_000_000));
+  clearInterval(writes);
+  const { code, stderr } = await importer.waitForExit();
+  assert.equal(code, 0, stderr);
+  assert.equal(await target.query('DBSIZE'), count + 1);
+});
+
+test('a cutover after the source has stopped fails only if changes are known to be missing', async (context) => {
+  for (const unsentBytes of [0, 100]) {
+    const source = await ScriptedSource.start(await rdbFile(encodeFileHeader({})));
+    context.after(() => source.stop());
+    source.unsentBytes = unsentBytes;
+    const importer = await follow(context, [`redis://127.0.0.1:${source.port}`, '--table', '5']);
+    await importer.waitFor(new RegExp(`lag: ${unsentBytes} bytes`));
+    source.stop();
+    const { code, stderr } = await importer.stop('SIGINT');
+    assert.equal(code, unsentBytes === 0 ? 0 : 1, stderr);
+    assert.match(
+      stderr,
+      unsentBytes === 0 ? /warning: cannot confirm/ : /its last changes were not received/,
+    );
+  }
 });

@@ -19,6 +19,8 @@ export class ScriptedSource {
   /** Encoded replies, by command line. Other commands get OK. */
   readonly replies = new Map<string, string>();
   fullSyncs = 0;
+  /** The number of bytes that INFO reports in addition to those that were replicated. */
+  unsentBytes = 0;
   /** If set, the connection is closed after this many bytes of the snapshot. */
   breaksAfterBytes: number | undefined;
 
@@ -69,7 +71,7 @@ export class ScriptedSource {
       if (this.breaksAfterBytes === undefined) socket.write(this.data);
       else socket.end(this.data.subarray(0, this.breaksAfterBytes));
     } else if (name === 'info') {
-      const text = `master_repl_offset:${this.offset}\r\n`;
+      const text = `master_repl_offset:${this.offset + this.unsentBytes}\r\n`;
       socket.write(`$${text.length}\r\n${text}\r\n`);
     } else socket.write(this.replies.get(argv.join(' ')) ?? '+OK\r\n');
   }

@@ -317,9 +317,15 @@ async function importLive(
   try {
     const summaries = await live.run();
     progressLine.clear();
+    const reasons = [...live.unconfirmed].join(', ');
+    const changes = reasons === '' ? 'all subsequent changes' : 'the subsequent changes that were received';
     process.stdout.write(
-      `${[...summaries, `imported ${plural(live.progress.keys, 'key')} in the initial sync, plus all subsequent changes`].join('\n')}\n`,
+      `${[...summaries, `imported ${plural(live.progress.keys, 'key')} in the initial sync, plus ${changes}`].join('\n')}\n`,
     );
+    if (reasons !== '')
+      progressLine.print(
+        `warning: cannot confirm that all changes were imported: ${reasons} at the cutover. Check the most recent writes before you discard the source`,
+      );
   } finally {
     ignoreStopRequests();
   }
@@ -331,11 +337,19 @@ function stopInstructions({ cutOver }: Options): string {
     : 'press Ctrl-C or Enter to finish once all clients have stopped using the source';
 }
 
-function formatProgress({ isStreaming, keys, bytes, lagBytes, lagSeconds }: LiveProgress): string {
+function formatProgress({
+  isStreaming,
+  keys,
+  bytes,
+  isLagKnown,
+  lagBytes,
+  lagSeconds,
+}: LiveProgress): string {
   const received = `${plural(keys, 'key')}, ${(bytes / 1000000).toFixed(1)} MB`;
-  return isStreaming
-    ? `${received}; replication lag: ${plural(lagBytes, 'byte')}, ${lagSeconds.toFixed(0)} s`
-    : `${received}; initial sync in progress`;
+  const lag = isLagKnown
+    ? `${plural(lagBytes, 'byte')}, ${lagSeconds.toFixed(0)} s`
+    : 'unknown (the source does not answer INFO)';
+  return isStreaming ? `${received}; replication lag: ${lag}` : `${received}; initial sync in progress`;
 }
 
 /**

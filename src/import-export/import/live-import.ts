@@ -24,6 +24,7 @@ export interface LiveProgress {
   readonly isStreaming: boolean;
   readonly keys: number;
   readonly bytes: number;
+  readonly isLagKnown: boolean;
   readonly lagBytes: number;
   readonly lagSeconds: number;
 }
@@ -38,6 +39,8 @@ interface MasterImport {
 }
 
 export class LiveImport {
+  /** The reasons why the import cannot confirm that it is complete. */
+  readonly unconfirmed = new Set<string>();
   private readonly imports: readonly MasterImport[];
   private timer: Timer | undefined;
   private isStopping = false;
@@ -124,8 +127,13 @@ export class LiveImport {
   async stop(): Promise<boolean> {
     if (!this.progress.isStreaming) return false;
     this.isStopping = true;
-    for (const { replicator, monitor } of this.imports)
-      replicator.stop((await monitor.readOffset()) ?? replicator.receivedOffset);
+    for (const { replicator, monitor } of this.imports) {
+      const offset = await monitor.readOffset();
+      // This is not an error, because the source may have been shut down on purpose, or may deny INFO.
+      if (offset === undefined)
+        this.unconfirmed.add(`${formatAddress(replicator.address)} did not answer INFO`);
+      replicator.stop(offset);
+    }
     return true;
   }
 
@@ -139,6 +147,7 @@ export class LiveImport {
       isStreaming: this.imports.every(({ replicator }) => replicator.isStreaming),
       keys: sum(this.imports.map(({ replicator }) => replicator.loader.keys)),
       bytes: sum(this.imports.map(({ replicator }) => replicator.receivedBytes)),
+      isLagKnown: this.imports.every(({ monitor }) => monitor.isLagKnown),
       lagBytes: sum(lags.map(({ bytes }) => bytes)),
       lagSeconds: maxOf(lags.map(({ seconds }) => seconds)),
     };
@@ -158,6 +167,9 @@ export class LiveImport {
   }
 
   private get isIdle(): boolean {
+    // A slow target keeps the replicators from reading, which would look like a source without writes.
+    const { target } = this.importer.deps;
+    if (target.commandsDone < target.commandsAdded) return false;
     const now = this.env.monotonicMs();
     return this.imports.every(({ replicator, monitor }) => {
       const { newest } = monitor.lag;

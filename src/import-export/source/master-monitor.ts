@@ -13,12 +13,15 @@ const TALUS_DATABASES = 16;
 
 export class MasterMonitor {
   readonly lag = new ReplicationLag();
+  /** False if the last sample failed, so that `lag` may be outdated. */
+  isLagKnown = true;
   private client: ReconnectingClient | undefined;
 
   constructor(private readonly address: Master['address']) {}
 
   async sampleOffset(nowMs: number): Promise<void> {
     const offset = await this.readOffset();
+    this.isLagKnown = offset !== undefined;
     if (offset !== undefined) this.lag.addSample(offset, nowMs);
   }
 

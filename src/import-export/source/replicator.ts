@@ -81,6 +81,7 @@ export class Replicator {
   private syncsWithoutProgress = 0;
   private resyncReason = SYNC_INCOMPLETE;
   private stopOffset = Number.POSITIVE_INFINITY;
+  private isStopOffsetSampled = false;
   private isClosed = false;
   /**
    * One sample per tick, oldest first. Once the target has applied a sample's `count` commands, its `offset`
@@ -122,6 +123,8 @@ export class Replicator {
         if (this.link !== undefined) lastContactMs = env.monotonicMs();
         this.link?.close();
         if (!this.isStreaming) this.limitFullSyncs(error.message);
+        if (this.isStopOffsetSampled && this.link === undefined)
+          throw new Error(`${error.message}; its last changes were not received`);
         if (env.monotonicMs() - lastContactMs > UNREACHABLE_MS_MAX) throw error;
         report(`${error.message}; retrying`);
         await pause(env, RETRY_MS);
@@ -131,9 +134,12 @@ export class Replicator {
 
   /**
    * Stops replication at the given offset or, if that is inside a transaction, at the end of the transaction.
+   * If the master did not report its offset, the newest sample is used. Such a master has probably been shut
+   * down, so `run` fails instead of waiting for it to return.
    */
-  stop(offset: number): void {
-    this.stopOffset = offset;
+  stop(offset: number | undefined): void {
+    this.isStopOffsetSampled = offset === undefined;
+    this.stopOffset = offset ?? this.deps.lag.newest ?? 0;
     this.closeIfDone();
   }
 
