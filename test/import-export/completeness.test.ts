@@ -10,9 +10,11 @@ import { reasonMissing } from '../../testkit/debian.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { clusterForFile } from '../../testkit/fixtures.js';
 import { type CliOutcome, runCli } from '../../testkit/in-process-cli.js';
+import { freePort } from '../../testkit/ports.js';
 import { startRedis } from '../../testkit/redis-server.js';
 import { RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { eventually } from '../../testkit/wait.js';
 import { rdbFile } from '../rdb/files.js';
 import { ScriptedSource } from './scripted-source.js';
 
@@ -256,4 +258,43 @@ test('a cutover after the source has stopped fails only if changes are known to 
       unsentBytes === 0 ? /warning: cannot confirm/ : /its last changes were not received/,
     );
   }
+});
+
+test('a live import of a cluster fails if keys move to a master that it does not follow', {
+  skip,
+}, async (context) => {
+  const startNode = async () => {
+    const bus = String(await freePort());
+    const settings = ['--cluster-enabled', 'yes', '--cluster-port', bus, '--repl-diskless-sync-delay', '0'];
+    const { port } = await startRedis(context, settings);
+    const client = await RespClient.connect({ host: '127.0.0.1', port }, 60_000);
+    return { port: String(port), bus, client, id: String(await client.query('CLUSTER', 'MYID')) };
+  };
+  const [old, added] = [await startNode(), await startNode()];
+  await old.client.query('CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
+  await old.client.query('CLUSTER', 'MEET', '127.0.0.1', added.port, added.bus);
+  for (const { client } of [old, added])
+    await eventually('the cluster is up', async () =>
+      /state:ok/.test(String(await client.query('CLUSTER', 'INFO'))),
+    );
+  await old.client.query('SET', 'moved', '1');
+  const slot = String(await old.client.query('CLUSTER', 'KEYSLOT', 'moved'));
+  const start = (table: string): Promise<Child> =>
+    follow(context, [`redis://127.0.0.1:${old.port}`, '--cluster', '--table', table]);
+  const [before, during, after] = await Promise.all([start('6'), start('7'), start('8')]);
+  const unchanged = await before.stop('SIGINT');
+  assert.equal(unchanged.code, 0, unchanged.stderr);
+  assert.doesNotMatch(unchanged.stderr, /warning/);
+
+  await added.client.query('CLUSTER', 'SETSLOT', slot, 'IMPORTING', old.id);
+  await old.client.query('CLUSTER', 'SETSLOT', slot, 'MIGRATING', added.id);
+  await old.client.query('MIGRATE', '127.0.0.1', added.port, 'moved', '0', '60000');
+  const outcomes = [await during.stop('SIGINT')];
+  for (const { client } of [added, old]) await client.query('CLUSTER', 'SETSLOT', slot, 'NODE', added.id);
+  outcomes.push(await after.stop('SIGINT'));
+  assert.deepEqual(
+    outcomes.map(({ code }) => code),
+    [1, 1],
+  );
+  for (const { stderr } of outcomes) assert.match(stderr, /keys may be missing: .*; partial data remains/);
 });

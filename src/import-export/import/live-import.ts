@@ -48,7 +48,7 @@ export class LiveImport {
 
   constructor(
     private readonly importer: Importer,
-    masters: readonly Master[],
+    private readonly masters: readonly Master[],
     /** If true, the import stops automatically once all masters are idle. */
     private readonly stopsWhenIdle: boolean,
     private readonly onProgress: (progress: LiveProgress) => void,
@@ -105,6 +105,7 @@ export class LiveImport {
     try {
       const all = Promise.all(this.imports.map(({ replicator }) => replicator.run()));
       await Promise.race([all, this.importer.deps.target.failed]);
+      await Promise.all(this.masters.map((master) => this.checkHashSlots(master)));
     } catch (error) {
       for (const { replicator } of this.imports) replicator.close();
       if (!this.progress.isStreaming || error instanceof ReshardingDetected)
@@ -118,6 +119,18 @@ export class LiveImport {
       });
       throw new Error(`${(error as Error).message}; all data and changes up to that point were imported`);
     }
+  }
+
+  /** In the replication stream, a key that moves to a master that is not being imported looks like a deletion. */
+  private async checkHashSlots({ address, hasResharded }: Master): Promise<void> {
+    const server = formatAddress(address);
+    const hasMoved = await hasResharded?.().catch(() => {
+      this.unconfirmed.add(`${server} did not answer CLUSTER NODES or CLUSTER SLOTS`);
+    });
+    if (hasMoved)
+      throw new ReshardingDetected(
+        `${server} reports that hash slots have moved to another master, so keys may be missing: import the cluster after its resharding or failover has finished`,
+      );
   }
 
   /**
