@@ -298,3 +298,26 @@ test('a live import of a cluster fails if keys move to a master that it does not
   );
   for (const { stderr } of outcomes) assert.match(stderr, /keys may be missing: .*; partial data remains/);
 });
+
+test('an import reports the pending entries that a large stream loses', { skip }, async (context) => {
+  const { source, target, run } = await prepare(context);
+  for (const [key, bytes] of [
+    ['small', 1],
+    ['large', 600_000],
+  ] as const) {
+    for (const id of ['1', '2', '3', '4']) await source.query('XADD', key, id, 'field', 'x'.repeat(bytes));
+    await source.query('XGROUP', 'CREATE', key, 'group', '0');
+    await source.query('XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', key, '>');
+    await source.query('XTRIM', key, 'MAXLEN', '3');
+    await source.query('XDEL', key, '2');
+  }
+  const countPending = async (key: string): Promise<unknown> =>
+    ((await target.query('XPENDING', key, 'group')) as readonly unknown[])[0];
+  const { code, stderr } = await run('file');
+  assert.equal(code, 0, stderr);
+  assert.deepEqual([await countPending('small'), await countPending('large')], [4, 2]);
+  assert.match(stderr, /skipped: .* deleted messages in the large stream "large" \(at most 2\).*--scan/);
+  assert.doesNotMatch(stderr, /"small"/);
+  assert.equal((await run('scan', '--merge')).code, 0);
+  assert.equal(await countPending('large'), 4);
+});

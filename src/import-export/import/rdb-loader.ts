@@ -39,7 +39,7 @@ export class RdbLoader {
   private readonly valueCommands: ValueCommands;
 
   constructor(private readonly deps: RdbLoaderDeps) {
-    this.valueCommands = new ValueCommands(deps.mayMerge);
+    this.valueCommands = new ValueCommands(deps.mayMerge, (what) => this.reportSkipped(what));
     this.table = deps.tableOf(0);
   }
 

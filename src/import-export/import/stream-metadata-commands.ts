@@ -7,6 +7,7 @@ import {
   isReleasePlaceholder,
   type StreamGroup,
   type StreamMetadata,
+  type StreamPending,
   type StreamProducers,
 } from '../../rdb/value.js';
 import { BigIntMap } from '../../util/bigint-map.js';
@@ -38,6 +39,13 @@ export function* streamMetadataCommands(
         ];
   yield ['XSETID', key, formatStreamId(lastId), ...counterArgs];
   for (const group of groups) yield* consumerGroupCommands(key, group);
+}
+
+/** Returns an upper bound on the pending entries that XCLAIM cannot recreate, because their message is gone. */
+export function countPossiblyDeletedPending({ counters, groups }: StreamMetadata): number {
+  const mayBeDeleted = ({ id }: StreamPending): boolean =>
+    counters === undefined || id < counters.firstId || id <= counters.maxDeletedId;
+  return groups.reduce((count, { pending }) => count + pending.filter(mayBeDeleted).length, 0);
 }
 
 /**

@@ -6,10 +6,13 @@
  *
  * Small streams are written with RESTORE, which is the only way to preserve all consumer group state. Large
  * streams use the commands that Redis writes to its append-only file, which lose each consumer's last-seen
- * time. Module values also use RESTORE, except for large filters, which are loaded in chunks.
+ * time and the pending entries of deleted messages. Restoring the groups first, as a scan import does, is not
+ * possible, because RDB data has them after the entries. Module values also use RESTORE, except for large
+ * filters, which are loaded in chunks.
  */
 
 import { encodeDumpPayload } from '../../rdb/dump-payload.js';
+import { formatKey } from '../../rdb/file-reader.js';
 import {
   splitIntoChunks,
   supportsLoadChunk,
@@ -29,7 +32,12 @@ import { groupBy } from '../../util/group-by.js';
 import { pushAll } from '../../util/lists.js';
 import type { CollectionPart } from '../client/collection-chunks.js';
 import { type Arg, type Argv, estimateCommandBytes } from '../client/command-encoding.js';
-import { formatStreamId, producerCommands, streamMetadataCommands } from './stream-metadata-commands.js';
+import {
+  countPossiblyDeletedPending,
+  formatStreamId,
+  producerCommands,
+  streamMetadataCommands,
+} from './stream-metadata-commands.js';
 
 const CHUNK_BYTES = 262_144;
 const CHUNK_ELEMENTS = 512;
@@ -60,7 +68,10 @@ export class ValueCommands {
   private moduleValue: ModulePart | undefined;
 
   /** If `replaces` is true, keys may already exist and are deleted first. */
-  constructor(private readonly replaces: boolean) {}
+  constructor(
+    private readonly replaces: boolean,
+    private readonly reportSkipped?: (what: string) => void,
+  ) {}
 
   *begin(key: Buffer, expireAtMs: number | undefined): Generator<Argv> {
     this.key = key;
@@ -132,7 +143,14 @@ export class ValueCommands {
 
   private *endStream(metadata: StreamMetadata): Generator<Argv> {
     const { key, entries } = this;
-    if (entries === undefined) return yield* streamMetadataCommands(key, metadata);
+    if (entries === undefined) {
+      const count = countPossiblyDeletedPending(metadata);
+      if (count > 0)
+        this.reportSkipped?.(
+          `any pending entries of deleted messages in the large stream ${formatKey(key)} (at most ${count}); only --scan copies them`,
+        );
+      return yield* streamMetadataCommands(key, metadata);
+    }
     const payload = encodeDumpPayload(writeValue({ kind: 'stream', entries, metadata }, true));
     yield ['RESTORE', key, 0, payload, 'REPLACE'];
   }
