@@ -3,7 +3,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { encodeFileHeader } from '../../src/rdb/file-writer.js';
+import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
+import { encodeFileHeader, encodeKey } from '../../src/rdb/file-writer.js';
+import { writeModuleId } from '../../src/rdb/module-value.js';
+import { ByteWriter } from '../../src/util/bytes.js';
 import { TALUS, withAdmin } from '../../testkit/admin.js';
 import { Child } from '../../testkit/child.js';
 import { reasonMissing } from '../../testkit/debian.js';
@@ -320,4 +323,41 @@ test('an import reports the pending entries that a large stream loses', { skip }
   assert.doesNotMatch(stderr, /"small"/);
   assert.equal((await run('scan', '--merge')).code, 0);
   assert.equal(await countPending('large'), 4);
+});
+
+test('additions to a skipped Valkey Bloom filter do not create a partial filter', async (context) => {
+  const writer = new ByteWriter().u8(7);
+  writeModuleId(writer, { module: 'bloomfltr', version: 1 });
+  const filter = writer.u8(0).finish();
+  const target = await cluster.connect();
+  context.after(() => target.close());
+  const origins = [
+    { table: '9', snapshot: encodeKey(Buffer.from('old'), undefined, filter), commands: [] },
+    { table: '10', snapshot: [], commands: [['RESTORE', 'old', 0, encodeDumpPayload([filter])]] },
+  ];
+  for (const { table, snapshot, commands } of origins) {
+    const source = await ScriptedSource.start(await rdbFile(encodeFileHeader({}), ...snapshot));
+    context.after(() => source.stop());
+    const importer = await follow(context, [
+      `redis://127.0.0.1:${source.port}`,
+      '--skip-modules',
+      '--table',
+      table,
+    ]);
+    const parameters = ['CAPACITY', 100, 'ERROR', '0.01'];
+    source.send(
+      ...commands,
+      ['BF.ADD', 'old', 'a'],
+      ['BF.INSERT', 'old', ...parameters, 'ITEMS', 'tightening', 'seed'],
+      ['RENAME', 'old', 'renamed'],
+      ['BF.MADD', 'renamed', 'b', 'c'],
+      ['BF.INSERT', 'new', ...parameters, 'TIGHTENING', '0.5', 'SEED', Buffer.alloc(32), 'ITEMS', 'a'],
+      ['BF.ADD', 'new', 'b'],
+    );
+    const { code, stderr } = await importer.stop('SIGINT');
+    assert.equal(code, 0, stderr);
+    await target.query('SELECT', table);
+    assert.deepEqual(await target.query('KEYS', '*'), ['new']);
+    assert.deepEqual(await target.query('BF.MEXISTS', 'new', 'a', 'b'), [1, 1]);
+  }
 });

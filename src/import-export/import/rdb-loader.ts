@@ -7,9 +7,12 @@
  * table, or to undefined if the database is not imported.
  */
 import { formatKey, type RdbItem } from '../../rdb/file-reader.js';
+import { Input } from '../../rdb/input.js';
+import { MODULE_TYPE, readModuleId } from '../../rdb/module-value.js';
 import { type Argv, argToBuffer } from '../client/command-encoding.js';
 import type { DatabaseToTable } from '../source/command-translator.js';
 import type { ImportTarget } from '../target/import-target.js';
+import { commandName } from '../target/key-finder.js';
 import type { TargetTables } from '../target/target-tables.js';
 import { ValueCommands } from './value-commands.js';
 
@@ -25,6 +28,7 @@ export interface RdbLoaderDeps {
 
 /** Maximum number of skipped keys that are reported individually. */
 const REPORTED_SKIPS_MAX = 100;
+const VALKEY_FILTER_TYPE = 'bloomfltr';
 
 export class RdbLoader {
   keys = 0;
@@ -34,6 +38,8 @@ export class RdbLoader {
   keysSkipped = 0;
   /** The number of replicated commands that Talus does not support. */
   commandsSkipped = 0;
+  /** True once a filter of valkey-bloom has been skipped, in any database. */
+  hasSkippedValkeyFilter = false;
   private skipCount = 0;
   private table: string | undefined;
   private readonly valueCommands: ValueCommands;
@@ -83,6 +89,7 @@ export class RdbLoader {
         `the source executed ${description}, which Talus does not support: use --skip-modules to skip such commands`,
       );
     this.commandsSkipped += 1;
+    this.hasSkippedValkeyFilter ||= loadsValkeyFilter(argv);
     this.reportSkipped(description);
   }
 
@@ -90,6 +97,7 @@ export class RdbLoader {
     const { skipsModules, report } = this.deps;
     if (item.key === undefined)
       return report(`skipped auxiliary data of module ${(item as { module: string }).module}`);
+    this.hasSkippedValkeyFilter ||= item.kind === 'module' && item.module === VALKEY_FILTER_TYPE;
     if (this.table === undefined) {
       this.keysInOtherDatabases += 1;
       return;
@@ -105,6 +113,13 @@ export class RdbLoader {
     if (this.skipCount <= REPORTED_SKIPS_MAX) this.deps.report(`skipped: ${reason}`);
     if (this.skipCount === REPORTED_SKIPS_MAX) this.deps.report('further skipped items will not be listed');
   }
+}
+
+function loadsValkeyFilter(argv: Argv): boolean {
+  const name = commandName(argv);
+  if (!name.startsWith('restore')) return name === 'bf.load';
+  const payload = new Input(argToBuffer(argv[3]!));
+  return payload.u8() === MODULE_TYPE && readModuleId(payload).module === VALKEY_FILTER_TYPE;
 }
 
 type UnsupportedItem = RdbItem & { kind: 'array' | 'module' };

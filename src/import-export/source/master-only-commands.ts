@@ -93,22 +93,42 @@ function translateXadd(argv: Argv): readonly Argv[] {
 /** Options that tune valkey-bloom's own hashing and scaling, which are dropped. Each has one argument. */
 const VALKEY_BLOOM_OPTIONS: ReadonlySet<string> = new Set(['tightening', 'seed', 'validatescaleto']);
 
-/**
- * valkey-bloom replicates the creation of every filter as BF.INSERT with all parameters, and without ITEMS if
- * the filter is empty.
- */
-function translateBloomInsert(argv: Argv): Argv {
+/** Returns the options of BF.INSERT by name, and the index of ITEMS or of the end of the command. */
+function parseBloomOptions(argv: Argv): { readonly options: Map<string, Argv>; readonly end: number } {
   const options = new Map<string, Argv>();
   let at = 2;
   while (at < argv.length && lowercaseArg(argv, at) !== 'items') {
     const option = lowercaseArg(argv, at);
     const length = option === 'nocreate' || option === 'nonscaling' ? 1 : 2;
-    if (!VALKEY_BLOOM_OPTIONS.has(option)) options.set(option, argv.slice(at, at + length));
+    options.set(option, argv.slice(at, at + length));
     at += length;
   }
+  return { options, end: at };
+}
+
+/**
+ * valkey-bloom replicates the creation of every filter as BF.INSERT with all parameters, and without ITEMS if
+ * the filter is empty.
+ */
+function translateBloomInsert(argv: Argv): Argv {
+  const { options, end } = parseBloomOptions(argv);
+  for (const option of VALKEY_BLOOM_OPTIONS) options.delete(option);
   const [error, capacity] = [options.get('error')?.[1], options.get('capacity')?.[1]];
-  if (at < argv.length || error === undefined || capacity === undefined)
-    return ['BF.INSERT', argv[1]!, ...[...options.values()].flat(), ...argv.slice(at)];
+  if (end < argv.length || error === undefined || capacity === undefined)
+    return ['BF.INSERT', argv[1]!, ...[...options.values()].flat(), ...argv.slice(end)];
   const expansion = options.get('nonscaling') ?? options.get('expansion') ?? [];
   return ['BF.RESERVE', argv[1]!, error, capacity, ...expansion];
+}
+
+/**
+ * Keeps an addition to a skipped filter of valkey-bloom from creating a filter that lacks the earlier items. That
+ * module replicates each creation with TIGHTENING and SEED, so any other command adds to an existing filter.
+ */
+export function withoutImplicitFilterCreation(argv: Argv): Argv {
+  const name = commandName(argv);
+  const addFrom = (at: number): Argv => ['BF.INSERT', argv[1]!, 'NOCREATE', 'ITEMS', ...argv.slice(at)];
+  if (name === 'bf.add' || name === 'bf.madd') return addFrom(2);
+  if (name !== 'bf.insert') return argv;
+  const { options, end } = parseBloomOptions(argv);
+  return end >= argv.length || (options.has('tightening') && options.has('seed')) ? argv : addFrom(end + 1);
 }

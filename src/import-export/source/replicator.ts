@@ -17,6 +17,7 @@ import { RdbLoader, type RdbLoaderDeps } from '../import/rdb-loader.js';
 import { commandName } from '../target/key-finder.js';
 import { withAbsoluteExpiry } from './absolute-expiries.js';
 import { CommandTranslator, type ImportAction } from './command-translator.js';
+import { withoutImplicitFilterCreation } from './master-only-commands.js';
 import type { ReplicationLag } from './replication-lag.js';
 import { ReplicationLink, type ReplicationPosition } from './replication-link.js';
 
@@ -236,7 +237,8 @@ export class Replicator {
     if (this.translator.isClientWrite(argv)) this.lastWriteAtMs = this.deps.env.monotonicMs();
     // The master is requesting an acknowledgment (REPLCONF GETACK).
     if (commandName(argv) === 'replconf') this.link?.acknowledge(this.appliedOffset);
-    for (const action of this.translator.translate(argv)) await this.applyAction(action);
+    const command = this.loader.hasSkippedValkeyFilter ? withoutImplicitFilterCreation(argv) : argv;
+    for (const action of this.translator.translate(command)) await this.applyAction(action);
   }
 
   private async applyAction(action: ImportAction): Promise<void> {

@@ -43,6 +43,8 @@ const RETRY_DELAY_MS = 250;
 const UNAVAILABLE_MS_MAX = 600_000;
 /** RENAME's error for a missing key. */
 const NO_SUCH_KEY = 'ERR no such key';
+/** The error of BF.INSERT with NOCREATE for a missing key. */
+const NO_SUCH_FILTER = 'ERR not found';
 /**
  * XIDMPRECORD's errors for a message that was deleted, or whose ID has not yet expired by the target's clock.
  * They do not affect any data.
@@ -149,6 +151,8 @@ export class BatchWriter {
   private checkReply(argv: Argv, reply: Reply): string | undefined {
     if (reply.kind !== 'error') return undefined;
     if (this.deps.skipsModules && reply.text === NO_SUCH_KEY) return undefined;
+    if (this.deps.skipsModules && commandName(argv) === 'bf.insert' && reply.text === NO_SUCH_FILTER)
+      return undefined;
     if (commandName(argv) === 'xidmprecord' && NOT_RECORDED.test(reply.text)) return undefined;
     if (isTransientError(reply.text)) return reply.text;
     throw new CommandRejected(`the target rejected ${describeCommand(argv)}: ${reply.text}`);
