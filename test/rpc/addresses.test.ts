@@ -242,3 +242,17 @@ test(
     assert.match(one.warnings[0]!, /cannot resolve localhost: EAI_AGAIN/);
   },
 );
+
+test(
+  'a peer that stays down is logged once for each reason, even if the reasons alternate',
+  limit,
+  async (t) => {
+    let attempts = 0;
+    const hostNames = { resolve: () => Promise.reject(new Error(`reason ${++attempts % 2}`)) };
+    const limits = { reconnectDelayMaxMs: 20 };
+    const { transport, warnings } = await startNode(t, 1, { id: 'a', number: 1 }, { hostNames, limits });
+    transport.setPeers([{ nodeId: 2, host: 'peer.invalid', port: 1 }]);
+    await until(() => attempts > 6);
+    assert.equal(warnings.length, 2);
+  },
+);

@@ -65,6 +65,8 @@ export interface DialedPeerOptions {
   readonly stats: StreamStats;
 }
 
+const LOGGED_FAILURES_MAX = 16;
+
 export class DialedPeer {
   /** The address of the current or next attempt. */
   private address: PeerAddress;
@@ -73,7 +75,8 @@ export class DialedPeer {
   private connection: Connection | undefined;
   private retryTimer: Timer | undefined;
   private failures = 0;
-  private lastFailure = '';
+  /** The reasons that were logged since the peer was last up. */
+  private readonly loggedFailures = new Set<string>();
   private closed = false;
 
   /** `candidates` must not be empty. */
@@ -139,7 +142,7 @@ export class DialedPeer {
 
   private handleUp(hello: Hello): void {
     this.failures = 0;
-    this.lastFailure = '';
+    this.loggedFailures.clear();
     this.options.env.log.info('peer is up', { peer: this.address.nodeId, at: this.at });
     this.options.handlers().onUp(this.address.nodeId);
     this.options.onHello(hello);
@@ -156,10 +159,12 @@ export class DialedPeer {
     const position = this.candidates.findIndex((address) => isSameAddress(address, this.address));
     // Log each distinct reason only once, because a peer that stays down is redialed every second
     // indefinitely.
-    if (wasUp || (position === 0 && reason !== this.lastFailure)) {
+    const { loggedFailures } = this;
+    if (wasUp || (position === 0 && !loggedFailures.has(reason))) {
+      if (loggedFailures.size === LOGGED_FAILURES_MAX) loggedFailures.clear();
+      loggedFailures.add(reason);
       this.options.env.log.warn('peer is down', { peer: this.address.nodeId, at: this.at, why: reason });
     }
-    if (position === 0) this.lastFailure = reason;
     this.address = this.candidates[wasUp ? 0 : (position + 1) % this.candidates.length]!;
     this.retryTimer = this.options.env.after(this.nextDelayMs(), () => this.dial());
     if (wasUp) this.options.handlers().onDown(this.address.nodeId);
