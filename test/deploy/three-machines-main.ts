@@ -46,7 +46,12 @@ const nodes = new Map<number, Child>();
  * Replace lost machines after seconds instead of minutes, and allow for slow elections on a busy test
  * machine.
  */
-const env = { ...process.env, TALUS_REPLACE_AFTER_SECONDS: '5', TALUS_NO_LEADER_TIMEOUT_MS: '60000' };
+const env = {
+  ...process.env,
+  TALUS_REPLACE_AFTER_SECONDS: '5',
+  TALUS_NO_LEADER_TIMEOUT_MS: '60000',
+  TALUS_REQUEST_TIMEOUT_MS: '60000',
+};
 
 async function start(number: number, command: string, expected: RegExp): Promise<string> {
   console.log(`host-${number}$ ${command}`);

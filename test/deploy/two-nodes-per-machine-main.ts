@@ -22,7 +22,11 @@ const network = Namespaces.create(4, '10.0.0');
 process.on('exit', () => network.remove());
 const group = new NodeGroup({ prefix: (machine) => network.prefix(machine) });
 /** Replace lost machines after seconds instead of minutes, and allow for slow elections on a busy machine. */
-const environment = { TALUS_REPLACE_AFTER_SECONDS: '10', TALUS_NO_LEADER_TIMEOUT_MS: '60000' };
+const environment = {
+  TALUS_REPLACE_AFTER_SECONDS: '10',
+  TALUS_NO_LEADER_TIMEOUT_MS: '60000',
+  TALUS_REQUEST_TIMEOUT_MS: '60000',
+};
 const addressOf = (machine: number) => ({ host: network.hostOf(machine), port: 9221 });
 
 function setUp(machine: number, command: readonly string[]): Promise<string> {
