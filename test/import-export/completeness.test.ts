@@ -110,6 +110,29 @@ for (const kind of KINDS) {
   });
 }
 
+test('--all-databases never writes a high database into the named table with that ID', {
+  skip,
+}, async (context) => {
+  const { target, table } = await prepare(context);
+  const { tables } = await withAdmin(cluster.pmAddress, (admin) => admin.getCluster());
+  const { tableId } = tables.find(({ name }) => name === table)!;
+  const directory = temporaryDirectory(context);
+  const { port } = await startRedis(context, ['--dir', directory, '--databases', `${tableId + 1}`]);
+  const source = await RespClient.connect({ host: '127.0.0.1', port }, 60_000);
+  context.after(() => source.close());
+  await source.query('SELECT', `${tableId}`);
+  await source.query('SET', 'key', 'value');
+  await source.query('SAVE');
+  const url = `redis://127.0.0.1:${port}`;
+  const scan = [url, '--scan', '--state-dir', join(directory, 'state')];
+  for (const args of [[join(directory, 'dump.rdb')], [url, '--cut-over'], scan]) {
+    const { code, stderr } = await runCli('import', ...args, '--all-databases', '--merge', '--to', to);
+    assert.equal(code, 1);
+    assert.match(stderr, new RegExp(`the source uses database ${tableId}, but Talus has only 16`));
+    assert.equal(await target.query('DBSIZE'), 0);
+  }
+});
+
 test('a scan import names a key that the source cannot send, and copies the others', {
   skip,
 }, async (context) => {

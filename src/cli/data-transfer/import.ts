@@ -5,6 +5,7 @@
 import { createInterface } from 'node:readline';
 import { createSecureContext } from 'node:tls';
 import type { Command } from 'commander';
+import { DATABASES_MAX } from '../../cluster/databases.js';
 import {
   formatAddress,
   isServerUrl,
@@ -186,6 +187,14 @@ function withCredentials(address: ServerAddress, files: TlsOptions, passwordFile
   return { ...address, ...reload(), reload };
 }
 
+/** A higher number would select the named table that has it as its ID. */
+function sameDatabase(database: number): string {
+  if (database < DATABASES_MAX) return String(database);
+  throw new Error(
+    `the source uses database ${database}, but Talus has only ${DATABASES_MAX}: import one database at a time, with its number in the source's URL and --table`,
+  );
+}
+
 async function importOptions(options: Options, from: ServerAddress | undefined): Promise<ImportOptions> {
   const { allDatabases, merge = false, skipModules = false } = options;
   const sourceDatabase = Number(from?.database ?? 0);
@@ -196,8 +205,8 @@ async function importOptions(options: Options, from: ServerAddress | undefined):
   return {
     to,
     tableOf: (database) =>
-      allDatabases ? String(database) : database === sourceDatabase ? table : undefined,
-    firstTable: allDatabases ? String(sourceDatabase) : table,
+      allDatabases ? sameDatabase(database) : database === sourceDatabase ? table : undefined,
+    firstTable: allDatabases ? sameDatabase(sourceDatabase) : table,
     mayMerge: merge,
     skipsModules: skipModules,
     isLive: from !== undefined && options.scan !== true,
