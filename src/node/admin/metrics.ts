@@ -181,7 +181,8 @@ function snapshotMetrics(metric: AddMetric, node: Node): void {
  * transfer need no attention.
  */
 function electionMetric(metric: AddMetric, node: Node): void {
-  const help = 'Number of elections that this node won after a leader failed or restarted';
+  const help =
+    'Number of elections that this node won after a leader failed, restarted or became unreachable';
   metric('elections_total', help, () => node.replicas.stats.elections);
 }
 

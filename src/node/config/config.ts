@@ -370,7 +370,7 @@ export const nodeConfigSchema = z.object({
     .enum(['no', 'local', 'yes'])
     .default('no')
     .describe(
-      'Which clients may run the DEBUG command: none (no), only clients on this host (local), or all (yes).',
+      'Which clients may run the DEBUG command: none (no), only loopback clients (local), or all (yes).',
     ),
   slowlogLogSlowerThan: z
     .int()
