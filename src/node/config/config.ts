@@ -250,7 +250,7 @@ export const nodeConfigSchema = z.object({
     'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger.',
   ),
   logTailBytes: bytes(1024, 512 * MIB).describe(
-    'Maximum size of the applied log entries that are retained on disk for lagging followers, divided equally among the slots on the node. Entries are deleted sooner if no follower or backup needs them.',
+    'Size of the applied log entries that are retained on disk for lagging followers, divided equally among the slots on the node. A slot can retain more during a snapshot, split or merge. Entries are deleted sooner if no follower or backup needs them.',
   ),
   backupLogDays: z
     .int()
