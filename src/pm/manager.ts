@@ -399,6 +399,7 @@ export class Manager {
     if (!leader)
       throw new PmError('FAILED_PRECONDITION', `slot ${slot} of table ${table} currently has no leader`);
     if (leader.nodeId === toNodeId) {
+      // The operator has chosen this leader too, so the balancer must leave it alone.
       this.balancer.startCooldown(groupId);
       return { fromNodeId: toNodeId };
     }

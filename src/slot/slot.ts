@@ -382,8 +382,8 @@ export class Slot<R>
   /** Discards the tail of the log before it expires, except what reachable followers and backups need. */
   releaseLogTail({ ignoresBackups = false } = {}): void {
     if (this.isClosed || this.installer.isMemoryOutdated) return;
-    const isKept = !ignoresBackups && this.disks.backupsNeedLog?.();
-    this.compactLog(isKept ? 0 : this.tailExpiry.limitToReplicated(this.durableIndex));
+    const keepsForBackups = !ignoresBackups && this.disks.backupsNeedLog?.();
+    this.compactLog(keepsForBackups ? 0 : this.tailExpiry.limitToReplicated(this.durableIndex));
   }
 
   /** Reports to Raft that the snapshot transfer to `member` has ended. */

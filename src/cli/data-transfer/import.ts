@@ -187,8 +187,8 @@ function withCredentials(address: ServerAddress, files: TlsOptions, passwordFile
   return { ...address, ...reload(), reload };
 }
 
-/** A higher number would select the named table that has it as its ID. */
-function sameDatabase(database: number): string {
+/** Rejects a number beyond the last database, which would select the named table with that ID. */
+function tableOfDatabase(database: number): string {
   if (database < DATABASES_MAX) return String(database);
   throw new Error(
     `the source uses database ${database}, but Talus has only ${DATABASES_MAX}: import one database at a time, with its number in the source's URL and --table`,
@@ -205,8 +205,8 @@ async function importOptions(options: Options, from: ServerAddress | undefined):
   return {
     to,
     tableOf: (database) =>
-      allDatabases ? sameDatabase(database) : database === sourceDatabase ? table : undefined,
-    firstTable: allDatabases ? sameDatabase(sourceDatabase) : table,
+      allDatabases ? tableOfDatabase(database) : database === sourceDatabase ? table : undefined,
+    firstTable: allDatabases ? tableOfDatabase(sourceDatabase) : table,
     mayMerge: merge,
     skipsModules: skipModules,
     isLive: from !== undefined && options.scan !== true,

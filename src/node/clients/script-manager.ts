@@ -152,7 +152,7 @@ export class ScriptManager {
   /** Completes a command that has run in a transaction, which reaches the slots without `run`. Returns its reply. */
   afterTransaction({ spec, argv }: Request, table: TableInfo, reply: Reply): Reply | Promise<Reply> {
     const kind = spec.scripts?.kind;
-    if (kind === 'call') this.reloadIfMissing(argv, table, reply);
+    if (kind === 'call') this.markUnloadedIfMissing(argv, table, reply);
     if (kind === 'exists') return this.addCachedScripts(argv, reply);
     if (kind === 'flush') this.clearCache();
     const isChange = kind === 'libraries' && isWrite(spec) && table.slots > 1;
@@ -171,7 +171,7 @@ export class ScriptManager {
     respond: OnReply,
   ): void {
     dispatch(request, (reply) => {
-      if (by === 'digest') this.reloadIfMissing(request.argv, table, reply);
+      if (by === 'digest') this.markUnloadedIfMissing(request.argv, table, reply);
       if (by !== 'function' || table.slots === 1 || !isError(reply, 'noFunction')) return respond(reply);
       void this.syncLibraries(table, false).then((isDone) => {
         if (isDone) dispatch(request, respond);
@@ -214,7 +214,7 @@ export class ScriptManager {
    * Marks a script for reloading if a slot replied NOSCRIPT, for example because of a SCRIPT FLUSH on
    * another node.
    */
-  private reloadIfMissing(argv: Args, { tableId }: TableInfo, reply: Reply): void {
+  private markUnloadedIfMissing(argv: Args, { tableId }: TableInfo, reply: Reply): void {
     if (!isError(reply, 'noScript')) return;
     const name = `${tableId} ${digestOf(argv)}`;
     this.loaded.delete(name);
