@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import type { Boot } from '../../src/cluster/topology.js';
+import { CheckHistory } from '../../src/node/consistency/history.js';
 import { BOOT_FILE, incrementBootCounter } from '../../src/node/identity/data-directory.js';
 import { readJson } from '../../src/node/identity/json-files.js';
 import { RollbackGuard } from '../../src/node/identity/rollback-guard.js';
@@ -115,4 +116,15 @@ test('the guard survives restarts until all replicas have caught up, and warns i
   network.advance(500);
   await guard.releaseIfCaughtUp();
   assert.match(guard.warning, /acknowledged writes may have been lost/);
+});
+
+test('a corrupt file that the node can do without is no reason to discard the data directory', async (t) => {
+  const files = nodeFiles(await directory(t));
+  const warnings: string[] = [];
+  const log = { ...silentLog, warn: (...line: unknown[]) => void warnings.push(JSON.stringify(line)) };
+  for (const name of ['rolled-back.json', 'verify.json']) await files.writeFileAtomic(name, Buffer.from('{'));
+  await RollbackGuard.read(files, { log });
+  await new CheckHistory({ files, env: { log } } as never).load();
+  assert.equal(warnings.length, 2);
+  for (const warning of warnings) assert.match(warning, /is corrupt .*: no action is needed/);
 });

@@ -30,7 +30,10 @@ export class CheckHistory {
   constructor(private readonly deps: CheckerDeps) {}
 
   async load(): Promise<void> {
-    const stored = await readJson<{ groups: object }>(this.deps.files, HISTORY_FILE).catch(this.onFailed);
+    const advice = 'no action is needed, because the checks start over';
+    const stored = await readJson<{ groups: object }>(this.deps.files, HISTORY_FILE, advice).catch(
+      this.onFailed,
+    );
     this.byGroup = { ...this.byGroup, ...stored?.groups };
   }
 

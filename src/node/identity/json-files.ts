@@ -15,8 +15,15 @@ const DISK_FULL_RETRY_MS = 500;
 /** Earlier releases ignore this field, and never write one on the first line. */
 const CHECKSUM_LINE = /^\{"checksum": (\d+),\n/;
 
-/** Returns undefined if the file does not exist. Rejects with a `CorruptionError` if it cannot be read. */
-export async function readJson<T>(files: Files, path: string): Promise<T | undefined> {
+/**
+ * Returns undefined if the file does not exist. Rejects with a `CorruptionError` if it cannot be read. A caller that
+ * logs the error and continues without the file must pass its own `advice`.
+ */
+export async function readJson<T>(
+  files: Files,
+  path: string,
+  advice = 'restore the file, or start the node with an empty data-dir',
+): Promise<T | undefined> {
   try {
     const text = (await files.readFile(path))?.toString();
     if (text === undefined) return undefined;
@@ -27,9 +34,7 @@ export async function readJson<T>(files: Files, path: string): Promise<T | undef
     return JSON.parse(json) as T;
   } catch (error) {
     if (!(error instanceof SyntaxError) && !isBadSector(error)) throw error;
-    throw new CorruptionError(
-      `${path} is corrupt (${(error as Error).message}): restore the file, or start the node with an empty data-dir`,
-    );
+    throw new CorruptionError(`${path} is corrupt (${(error as Error).message}): ${advice}`);
   }
 }
 

@@ -41,9 +41,12 @@ export class RollbackGuard {
   ) {}
 
   static async read(files: Files, env: Pick<Env, 'log'>): Promise<RollbackGuard> {
-    const stored = await readJson<{ readonly evidence: string }>(files, ROLLED_BACK_FILE).catch((error) => ({
-      evidence: catchCorruption(error).message,
-    }));
+    const advice = 'no action is needed, because the file only marks a rollback';
+    const stored = await readJson<{ readonly evidence: string }>(files, ROLLED_BACK_FILE, advice).catch(
+      (error) => ({
+        evidence: catchCorruption(error).message,
+      }),
+    );
     if (stored !== undefined) env.log.warn(`this node ${CATCHING_UP_WARNING}`, stored);
     return new RollbackGuard(files, env, stored !== undefined);
   }
