@@ -14,6 +14,7 @@ import { maxOf, pushAll, sumOf } from '../util/lists.js';
 import { quote } from './arguments.js';
 import type { QueryOptions, QuerySettings } from './commands/query-options.js';
 import type { ConcurrencyLimiter } from './concurrency-limiter.js';
+import { SlotError, UnknownIndex } from './failures.js';
 import { type Catalog, findIndex, signatureOf } from './index/catalog.js';
 import { findField, type IndexDefinition } from './index/definition.js';
 import {
@@ -93,10 +94,12 @@ export interface MergedResult extends QueryResult {
 
 export function unknownIndex(name: string): CommandError {
   // Client libraries look for one or the other of these phrases, depending on the command and the Redis version.
-  return new CommandError(`Unknown Index name: no such index ${quote(name)}`);
+  return new UnknownIndex(`Unknown Index name: no such index ${quote(name)}`);
 }
 
 export class Coordinator {
+  /** Set once the command may have changed the catalog or deleted a document. */
+  hasEffect = false;
   /** The memory of the command's results. `SearchService` releases it. */
   readonly memory: Reservation;
   private deadlineMs: number | undefined;
@@ -159,6 +162,7 @@ export class Coordinator {
       };
       const write: IndexWrite = { kind: 'setCatalog', catalog, expectedSignature: signatureOf(current) };
       const [isApplied] = await this.send<boolean>('index', 'first', write);
+      if (isApplied && reconciled === undefined) this.hasEffect = true;
       if (isApplied) await this.copyCatalog(catalog);
       else await pause(this.table.env, this.table.env.random.float() * RETRY_PAUSE_MS * attempt);
       if (isApplied && reconciled === undefined) return;
@@ -339,8 +343,15 @@ export class Coordinator {
     });
   }
 
-  private repair(catalog: Catalog, newestVersion: number): Promise<void> {
-    return newestVersion < catalog.version ? this.copyCatalog(catalog) : this.changeCatalog(() => undefined);
+  /** Completes another command's change. The outcome does not matter, because the caller compares the catalogs again. */
+  private async repair(catalog: Catalog, newestVersion: number): Promise<void> {
+    try {
+      await (newestVersion < catalog.version
+        ? this.copyCatalog(catalog)
+        : this.changeCatalog(() => undefined));
+    } catch (error) {
+      if (!(error instanceof SlotError && error.reason === 'uncertain')) throw error;
+    }
   }
 
   private send<Value>(
@@ -357,7 +368,7 @@ export class Coordinator {
 
 function requireMessage(reply: Reply): Reply & { readonly kind: 'latin1' | 'bulk' } {
   if (reply.kind === 'bulk' || reply.kind === 'latin1') return reply;
-  throw new CommandError(reply.kind === 'error' ? reply.text : 'ERR unexpected reply from a slot');
+  throw reply.kind === 'error' ? new SlotError(reply) : new CommandError('ERR unexpected reply from a slot');
 }
 
 /**

@@ -4,7 +4,6 @@ import { type Args, CommandError } from '../commands/core/command-spec.js';
 import type { Request } from '../commands/core/command-table.js';
 import type { SearchCommandName } from '../commands/search/search-commands.js';
 import type { Reply } from '../resp/reply.js';
-import { OutOfMemory } from '../runtime/memory/account.js';
 import { toLatin1 } from '../util/bytes.js';
 import { aggregate, cursor, tagValues } from './aggregate/commands.js';
 import { Cursors } from './aggregate/cursors.js';
@@ -23,6 +22,7 @@ import { spellCheck } from './commands/spelling.js';
 import { changeDictionary, dumpDictionary, dumpSynonyms, updateSynonyms } from './commands/word-lists.js';
 import { ConcurrencyLimiter } from './concurrency-limiter.js';
 import { Coordinator, type SearchTable, type TableState } from './coordinator.js';
+import { failureReply } from './failures.js';
 import { coversKey } from './index/definition.js';
 
 type Handler = (coordinator: Coordinator, input: ArgumentReader) => Promise<Reply>;
@@ -90,7 +90,7 @@ export class SearchService {
     try {
       return await this.handlers[name](coordinator, new ArgumentReader(args));
     } catch (error) {
-      throw error instanceof OutOfMemory ? new CommandError(error.message) : error;
+      return failureReply(error, coordinator.hasEffect);
     } finally {
       coordinator.memory.release();
     }

@@ -23,7 +23,7 @@ import {
   latencyPercentile,
 } from '../../util/latency-histogram.js';
 import type { Caller } from './slow-log.js';
-import { UNCERTAIN, type UncertainReason } from './uncertain-replies.js';
+import { UNCERTAIN_REASONS, uncertainReason } from './uncertain-replies.js';
 
 /**
  * Maximum number of error codes that are counted individually. Further codes share one counter, because
@@ -76,7 +76,7 @@ export class CommandStats {
   private readonly errors = new Map<string, number>();
   errorCount = 0;
   /** The number of UNCERTAIN replies by reason. It is not reset. */
-  readonly uncertainWrites = new Map(Object.keys(UNCERTAIN).map((reason) => [reason as UncertainReason, 0]));
+  readonly uncertainWrites = new Map(UNCERTAIN_REASONS.map((reason) => [reason, 0]));
   /** Filters for the watcher, checked here so that most calls never reach it. */
   notifiesCallStart = true;
   slowMicros = 0;
@@ -252,9 +252,10 @@ export class CommandStats {
   private countError(reply: Reply): void {
     if (reply.kind !== 'error') return;
     this.errorCount++;
-    if (reply.why === 'uncertain')
-      for (const [reason, count] of this.uncertainWrites)
-        if (reply === UNCERTAIN[reason]) this.uncertainWrites.set(reason, count + 1);
+    if (reply.why === 'uncertain') {
+      const reason = uncertainReason(reply);
+      this.uncertainWrites.set(reason, this.uncertainWrites.get(reason)! + 1);
+    }
     const [code = ''] = reply.text.split(' ', 1);
     const countedCode = this.errors.has(code) || this.errors.size < ERROR_CODES_MAX ? code : OTHER_CODES;
     this.errors.set(countedCode, (this.errors.get(countedCode) ?? 0) + 1);

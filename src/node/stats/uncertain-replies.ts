@@ -18,3 +18,9 @@ export const UNCERTAIN: Readonly<Record<UncertainReason, Reply>> = {
   untracked: uncertain(),
   partial: uncertain(),
 };
+export const UNCERTAIN_REASONS = Object.keys(UNCERTAIN) as readonly UncertainReason[];
+
+/** A search command that fails halfway has a reply of its own, which names the cause. */
+export function uncertainReason(reply: Reply): UncertainReason {
+  return UNCERTAIN_REASONS.find((reason) => reply === UNCERTAIN[reason]) ?? 'partial';
+}

@@ -5,6 +5,7 @@ import { latin1, OK, type Reply } from '../../resp/reply.js';
 import { compileIndexFilter } from '../aggregate/expression.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator } from '../coordinator.js';
+import { UnknownIndex } from '../failures.js';
 import { type Catalog, findIndex } from '../index/catalog.js';
 import type { IndexDefinition } from '../index/definition.js';
 import { DEFAULT_TIMEOUT_MS } from '../messages.js';
@@ -99,7 +100,7 @@ async function drop(coordinator: Coordinator, name: string, deletesDocuments: bo
 
 /** redis-om for Node drops an index before it creates it, and ignores the error only if it has exactly this text. */
 function requireDroppedIndex(coordinator: Coordinator, catalog: Catalog, name: string): IndexDefinition {
-  if (findIndex(catalog, name) === undefined) throw new CommandError('Unknown Index name');
+  if (findIndex(catalog, name) === undefined) throw new UnknownIndex('Unknown Index name');
   return coordinator.requireIndex(catalog, name);
 }
 
@@ -121,7 +122,10 @@ async function deleteDocuments(coordinator: Coordinator, name: string): Promise<
     if (round === 0)
       roundsMax = DELETION_ROUNDS.min + (DELETION_ROUNDS.perBatch * total) / DELETIONS_PER_BATCH;
     coordinator.memory.release();
-    const areDeleted = await Promise.all(hits.map(({ key }) => unlinkDocument(coordinator, index, key)));
+    const deletions = hits.map(({ key }) => unlinkDocument(coordinator, index, key));
+    // The reply to a failure depends on whether any of the others succeeds.
+    await Promise.allSettled(deletions);
+    const areDeleted = await Promise.all(deletions);
     if (hits.length < DELETIONS_PER_BATCH && !areDeleted.includes(false)) return;
   }
   throw new CommandError(

@@ -5,6 +5,7 @@ import { array, integer, latin1, NULL, type Reply } from '../../resp/reply.js';
 import { fromLatin1, toArgs } from '../../util/bytes.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator, MergedResult } from '../coordinator.js';
+import { SlotError } from '../failures.js';
 import { type IndexDefinition, inSchemaOrder } from '../index/definition.js';
 import { loadedBytes } from '../query/loading.js';
 import { defaultQueryOptions } from './query-options.js';
@@ -68,13 +69,16 @@ export async function deleteDocument(coordinator: Coordinator, input: ArgumentRe
 
 /** Returns false if the key was not deleted. A write since the query that found it may have taken it out of a filtered index. */
 export async function unlinkDocument(
-  { table }: Coordinator,
+  coordinator: Coordinator,
   { id, rules }: IndexDefinition,
   key: string,
 ): Promise<boolean> {
+  const { table } = coordinator;
   const reply = await (rules?.filter === undefined
     ? table.execute(toArgs('unlink', fromLatin1(key)))
     : table.unlinkIndexed(id, fromLatin1(key)));
-  if (reply.kind === 'error') throw new CommandError(reply.text);
-  return reply.kind === 'integer' && reply.value === 1;
+  const isDeleted = reply.kind === 'integer' && reply.value === 1;
+  coordinator.hasEffect ||= reply.kind === 'error' ? reply.why === 'uncertain' : isDeleted;
+  if (reply.kind === 'error') throw new SlotError(reply);
+  return isDeleted;
 }
