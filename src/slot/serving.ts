@@ -95,7 +95,7 @@ export class Serving<R> implements ApplyListener<R> {
       beforeBody: (execution, bodyIndex) => {
         const write = writes[bodyIndex]!;
         execution.writer = write.request.session;
-        this.slot.state.watches.trackedKeys.writer = execution.writer;
+        this.slot.state.watches.trackedKeys.writer = write.request;
         if (write.sessionOrder.pendingReadCount > 0)
           this.admission.reads.runBeforeWrite(write, execution, isCommitted ? undefined : entry);
       },
@@ -116,7 +116,7 @@ export class Serving<R> implements ApplyListener<R> {
     this.requests.onApplied(index, term, execution?.replies ?? []);
     if (this.admission.lockQueue.size > 0) this.admission.lockQueue.recheck();
     if (this.proposals.awaitsApply) this.slot.wakeToPropose();
-    this.slot.state.watches.trackedKeys.writer = '';
+    this.slot.state.watches.trackedKeys.writer = undefined;
     this.sendInvalidations();
     if (!shouldPublish) return;
     this.publishedIndex = index;

@@ -129,9 +129,13 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     return this.context.mayObserve(database);
   }
 
+  ignores(writer: string): boolean {
+    return this.state?.isNoLoop === true && writer !== '' && writer === this.queue().name;
+  }
+
   invalidate(names: readonly string[] | undefined, writer = ''): void {
     const { state, connection } = this;
-    if (state === undefined || (state.isNoLoop && writer !== '' && writer === this.queue().name)) return;
+    if (state === undefined || this.ignores(writer)) return;
     const keys = names === undefined ? NULL : array(names.map((name) => bulk(Buffer.from(name, 'latin1'))));
     if (state.redirect === 0) {
       if (connection.protocol === 3) connection.push(invalidation(keys), connection.requestsInFlight > 0);

@@ -23,6 +23,8 @@ export interface TrackingClient {
    * changed. `writer` is the session that changed them, if known.
    */
   invalidate(names: readonly string[] | undefined, writer: string): void;
+  /** Returns true if the client wants no invalidations for the writes of this session (NOLOOP). */
+  ignores(writer: string): boolean;
 }
 
 export interface TrackingTableSettings {
@@ -107,14 +109,17 @@ export class TrackingTable {
     for (const name of names) {
       const clients = this.clientsByKey.get(name);
       if (clients === undefined) continue;
-      this.countItems(name, -clients.size);
       for (const client of clients) {
+        // The client may have read the key after its own write, so it must hear of the next change.
+        if (client.ignores(writer)) continue;
+        clients.delete(client);
+        this.countItems(name, -1);
         this.keysByClient.get(client)!.delete(name);
         const clientKeys = changedByClient.get(client);
         if (clientKeys === undefined) changedByClient.set(client, [name]);
         else clientKeys.push(name);
       }
-      this.clientsByKey.delete(name);
+      if (clients.size === 0) this.clientsByKey.delete(name);
     }
     const { itemCount, keyCount } = this;
     invariant(itemCount >= keyCount, 'tracking table is inconsistent: a tracked key has no connections', {

@@ -17,7 +17,7 @@ export interface Invalidation {
 
 export class TrackedKeys {
   /** The session whose commands are being applied. */
-  writer = '';
+  writer: { readonly session: string; readonly trackingNodeId?: number | undefined } | undefined;
   /** False until the first read is tracked. Until then, changes need not be reported. */
   isInUse = false;
   private readonly nodesByKey = new Map<string, Set<number>>();
@@ -37,7 +37,8 @@ export class TrackedKeys {
     }
     for (const oldest of this.nodesByKey.keys()) {
       if (this.nodesByKey.size <= keysMax) break;
-      this.invalidate(oldest);
+      for (const node of this.nodesByKey.get(oldest)!) this.add(node, oldest, '');
+      this.nodesByKey.delete(oldest);
     }
   }
 
@@ -45,8 +46,13 @@ export class TrackedKeys {
     if (this.nodesByKey.size === 0) return;
     const nodes = this.nodesByKey.get(name);
     if (nodes === undefined) return;
-    this.nodesByKey.delete(name);
-    for (const nodeId of nodes) this.add(nodeId, name);
+    const { writer } = this;
+    for (const nodeId of nodes) {
+      this.add(nodeId, name, writer?.session ?? '');
+      // A client with NOLOOP does not hear of its own write, and the tracked read may be one that follows the write.
+      if (nodeId !== writer?.trackingNodeId) nodes.delete(nodeId);
+    }
+    if (nodes.size === 0) this.nodesByKey.delete(name);
   }
 
   invalidateAll(): void {
@@ -62,9 +68,9 @@ export class TrackedKeys {
     return invalidations;
   }
 
-  private add(nodeId: number, name: string): void {
+  private add(nodeId: number, name: string, writer: string): void {
     const last = this.invalidations.findLast((invalidation) => invalidation.nodeId === nodeId);
-    if (last?.names !== undefined && last.writer === this.writer) last.names.push(name);
-    else this.invalidations.push({ nodeId, names: [name], writer: this.writer });
+    if (last?.names !== undefined && last.writer === writer) last.names.push(name);
+    else this.invalidations.push({ nodeId, names: [name], writer });
   }
 }
