@@ -5,6 +5,7 @@ import type { NewTable } from '../../src/pm/validate.js';
 import { show } from '../commands/harness.js';
 import { FocusedRun } from './focused/focused-run.js';
 import { focusedSettings } from './focused/settings.js';
+import { withScriptedFailover } from './scripted-failover.js';
 import { runSimulation } from './simulate.js';
 import { encodeCommand } from './workload.js';
 
@@ -328,4 +329,14 @@ for (const read of ['MULTI; GET a; SET b 1; EXEC', "EVAL return(redis.call('mget
       await writer.call('SET a 2');
       await run.sleep(50);
       assert.deepEqual(reader.pushes, ['["invalidate", ["a"]]']);
+    }));
+
+for (const leader of [1, 2])
+  test(`a read-only script may start to use other slots, with the leaders on machine ${leader}`, () =>
+    withScriptedFailover({ slots: 2 }, async (cluster) => {
+      await cluster.lead(leader);
+      const client = cluster.connect();
+      await client.run('MSET a a b b');
+      for (const key of ['a', 'a', 'b'])
+        assert.deepEqual(await client.run(`EVAL_RO return(redis.call('get',ARGV[1])) 1 a ${key}`), [key]);
     }));

@@ -142,9 +142,10 @@ export class SlotRequests implements CommandSender {
     // table is split while the call is in flight, or if the script reads a SCAN cursor from a key.
     const name = expectsOneSlot(table, original) ? undefined : routeCacheKey(table, original);
     const route = name === undefined ? 'singleSlot' : routes.get(name);
-    let requestCountAtSend = 0;
     const dispatch = (request: Request, done: OnReply): void => {
       if (route === 'crossSlot') return this.runCrossSlot(table, request, done);
+      // A local read may reply before this is set.
+      let requestCountAtSend: number | undefined;
       this.run(table, request, (reply) => {
         const usesOtherSlots = reply.kind === 'error' && reply.why === 'foreignKeys';
         if (name !== undefined && (usesOtherSlots || reply.kind !== 'error'))
@@ -153,8 +154,9 @@ export class SlotRequests implements CommandSender {
         if (route !== 'singleSlot') return this.runCrossSlot(table, request, done);
         // The client's pipeline was not stopped for this call. If a later request has been submitted since,
         // or is waiting in the session's queue, a second run of the script would come after it, out of order.
-        if (this.queue.requestCount !== requestCountAtSend || this.queue.isHeld)
-          return done(RETRY_CROSS_SLOT_SCRIPT);
+        const hasSentMore =
+          requestCountAtSend !== undefined && this.queue.requestCount !== requestCountAtSend;
+        if (hasSentMore || this.queue.isHeld) return done(RETRY_CROSS_SLOT_SCRIPT);
         this.runCrossSlot(table, request, done);
       });
       requestCountAtSend = this.queue.requestCount;
