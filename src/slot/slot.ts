@@ -379,11 +379,11 @@ export class Slot<R>
     this.wake();
   }
 
-  /** Discards the tail of the log before it expires, except what reachable followers and backups need. */
-  releaseLogTail({ ignoresBackups = false } = {}): void {
+  /** Discards the log's tail early, except what reachable followers need, or backups after `backedUpIndex`. */
+  releaseLogTail(backedUpIndex = 0): void {
     if (this.isClosed || this.installer.isMemoryOutdated) return;
-    const keepsForBackups = !ignoresBackups && this.disks.backupsNeedLog?.();
-    this.compactLog(keepsForBackups ? 0 : this.tailExpiry.limitToReplicated(this.durableIndex));
+    const upTo = this.disks.backupsNeedLog?.() ? backedUpIndex : this.durableIndex;
+    this.compactLog(this.tailExpiry.limitToReplicated(upTo));
   }
 
   /** Reports to Raft that the snapshot transfer to `member` has ended. */

@@ -52,6 +52,11 @@ const BUSY_SAMPLE_MS = 250;
 const UNPURGED_BYTES_MAX = 64 * 1024 * 1024;
 /** While disk space is low, a segment is closed at this size. The log of deletions can be as large as what they free. */
 const LOW_DISK_SEGMENT_BYTES = 1024 * 1024;
+/**
+ * While disk space is low, entries are retained for backups for one to two of these periods. A running backup that
+ * missed an entry would have to copy the slot again.
+ */
+export const BACKUP_GRACE_MS = 30_000;
 
 /** Log messages, indexed by `DiskState`. */
 const SPACE_MESSAGES: readonly string[] = [
@@ -86,6 +91,8 @@ export class DiskMonitor {
   private lastCheckpointMs = Number.NEGATIVE_INFINITY;
   /** Time of the last leadership transfer attempt, by replica id. */
   private readonly lastTransferMs = new Map<number, number>();
+  /** The commit index of each slot at the start of its current `BACKUP_GRACE_MS`. */
+  private readonly gracePeriods = new WeakMap<NodeSlot, { readonly index: number; readonly endMs: number }>();
 
   constructor(private readonly deps: DiskMonitorDeps) {
     const debt = (): number =>
@@ -156,7 +163,7 @@ export class DiskMonitor {
     for (const slot of replicas.all) if (slot.isLeader) this.moveLeadershipAway(slot);
   }
 
-  /** Lets the next purge delete all of the log that no reachable follower needs. */
+  /** Lets the next purge delete all of the log that no reachable follower or running backup needs. */
   private async releaseLog(): Promise<void> {
     const { binlog, checkpointer, replicas } = this.deps;
     if (
@@ -167,7 +174,16 @@ export class DiskMonitor {
       await binlog.rotate();
     }
     await checkpointer.runRound();
-    if (!this.closed) for (const slot of replicas.all) slot.releaseLogTail({ ignoresBackups: true });
+    if (!this.closed) for (const slot of replicas.all) slot.releaseLogTail(this.backedUpIndex(slot));
+  }
+
+  /** Returns an index up to which a running backup has had time to read the slot's log. */
+  private backedUpIndex(slot: NodeSlot): number {
+    const nowMs = this.deps.env.monotonicMs();
+    const period = this.gracePeriods.get(slot);
+    if (period !== undefined && nowMs < period.endMs) return 0;
+    this.gracePeriods.set(slot, { index: slot.status.commitIndex, endMs: nowMs + BACKUP_GRACE_MS });
+    return period?.index ?? 0;
   }
 
   /**
