@@ -25,8 +25,6 @@ const UNRELIABLE_TESTS = [
   // They need a garbage collection within five seconds.
   'UNLINK can reclaim memory in background',
   'FLUSHDB ASYNC can reclaim memory in background',
-  // It publishes on another connection without waiting for the reply to UNSUBSCRIBE.
-  'PUBLISH/SUBSCRIBE after UNSUBSCRIBE without arguments',
 ];
 const HIGHEST_DATABASE = 10;
 const FILE_TIMEOUT_MS = 1_200_000;
