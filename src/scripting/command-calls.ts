@@ -28,7 +28,7 @@ import { recordUses } from '../commands/core/key-uses.js';
 import { recordKeyspaceEvents } from '../commands/keys/keyspace-events.js';
 import type { ScriptEngine, ScriptEnvironment } from '../commands/scripts/script-engine.js';
 import { error, type Reply } from '../resp/reply.js';
-import { PageFault, type PageNeed, type ReadContext, type View } from '../slot/model/txn.js';
+import { PageFault, type PageNeed, type ReadContext, type Savepoint, type View } from '../slot/model/txn.js';
 import { InvariantError } from '../util/assert.js';
 import { toLatin1 } from '../util/bytes.js';
 import { pushAll } from '../util/lists.js';
@@ -175,7 +175,6 @@ export class CommandCalls implements CommandExecutor {
       );
     if (!isWrite(spec)) return deterministicReply(spec.name, argv, this.context) ?? NOT_ALLOWED;
     if (environment.kind === 'read') return READ_ONLY;
-    const rollback = environment.view.savepoint();
     const { view, context } = environment;
     return this.runCommand(
       request,
@@ -185,32 +184,34 @@ export class CommandCalls implements CommandExecutor {
         publishEvents?.(reply);
         return reply;
       },
-      rollback,
+      view.savepoint(),
     );
   }
 
   /**
-   * Runs one command and converts a `CommandError` into an error reply. `rollback` undoes the partial writes
+   * Runs one command and converts a `CommandError` into an error reply. `savepoint` undoes the partial writes
    * of a failed command.
    */
-  private runCommand({ spec, argv, keys }: Request, execute: () => Reply, rollback?: () => void): Reply {
+  private runCommand({ spec, argv, keys }: Request, execute: () => Reply, savepoint?: Savepoint): Reply {
     try {
       // Prefetch, so that all missing keys cause a single page fault.
       if (keys.length > 1) this.environment.view.prefetch(keys, 'isBlind' in spec && spec.isBlind?.(argv));
-      return execute();
+      const reply = execute();
+      savepoint?.release();
+      return reply;
     } catch (thrown) {
-      if (thrown instanceof PageFault) return this.continueSpeculatively(thrown, execute, rollback);
+      if (thrown instanceof PageFault) return this.continueSpeculatively(thrown, execute, savepoint);
       if (!(thrown instanceof CommandError)) throw thrown;
-      rollback?.();
+      savepoint?.rollBack();
       return error(thrown.message);
     }
   }
 
-  private continueSpeculatively(fault: PageFault, execute: () => Reply, rollback?: () => void): Reply {
+  private continueSpeculatively(fault: PageFault, execute: () => Reply, savepoint?: Savepoint): Reply {
     const needsOnlyKeyData = fault.needs.every(({ kind }) => kind === 'record' || kind === 'page');
     if (!needsOnlyKeyData || fault.isInOtherView) throw fault;
     pushAll(this.missingPages, fault.needs);
-    rollback?.();
+    savepoint?.rollBack();
     try {
       return this.environment.view.dryRun(execute);
     } catch (thrown) {

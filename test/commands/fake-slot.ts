@@ -75,14 +75,15 @@ export class FakeTxn extends WithHandles implements Txn {
     this.records = new Map(committed);
   }
 
-  savepoint(): () => void {
+  savepoint() {
     const records = new Map(this.records);
     const internals = new Map(this.internals);
-    return () => {
+    const rollBack = () => {
       this.records = records;
       this.internals.clear();
       for (const [name, value] of internals) this.internals.set(name, value);
     };
+    return { rollBack, release() {} };
   }
 
   result(): ReadonlyMap<string, KeyRecord> {

@@ -82,9 +82,10 @@ export class ModelReference implements StepRunner {
   private runAtomically(commands: readonly Argv[]): readonly Reply[] {
     const txn = this.slot.begin();
     const replies = commands.map((argv) => {
-      const rollBack = txn.savepoint();
+      const savepoint = txn.savepoint();
       const { reply, failed } = stateMachine.apply(txn, argv, this.slot.context());
-      if (failed) rollBack();
+      if (failed) savepoint.rollBack();
+      else savepoint.release();
       return reply;
     });
     this.slot.commit(txn);

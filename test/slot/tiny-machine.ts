@@ -196,12 +196,13 @@ class ModelTxn extends WithHandles implements Txn {
     super(internals);
   }
 
-  savepoint(): () => void {
+  savepoint() {
     const records = new Map(this.records);
-    return () => {
+    const rollBack = () => {
       this.records.clear();
       for (const [name, record] of records) this.records.set(name, record);
     };
+    return { rollBack, release() {} };
   }
 
   get(key: Buffer): KeyRecord | undefined {

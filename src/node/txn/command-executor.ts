@@ -15,6 +15,7 @@ import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env
 import { seededRandom } from '../../runtime/random.js';
 import { fromKeyName, toKeyName } from '../../slot/model/key-encoding.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
+import type { Savepoint } from '../../slot/model/txn.js';
 import { Restarts } from '../../slot/state/pool/restarts.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import { groupBy } from '../../util/group-by.js';
@@ -113,29 +114,30 @@ export class CommandExecutor {
    * returns the fault.
    */
   private runOne(command: TableCommand, replies: Reply[]): TableFault | undefined {
-    const { result, rollback } = this.attempt(command, replies.length);
-    if (result instanceof TableFault || result.failed) rollback();
+    const { result, savepoint } = this.attempt(command, replies.length);
+    if (result instanceof TableFault || result.failed) savepoint.rollBack();
+    else savepoint.release();
     if (result instanceof TableFault) return result;
     replies.push(result.reply);
     return undefined;
   }
 
-  /** Executes a command. Returns its result and a function that rolls it back. */
+  /** Executes a command. Returns its result and the savepoint before it. */
   private attempt(
     { tableId, argv, user, flags }: TableCommand,
     at: number,
   ): {
     readonly result: TableFault | ReturnType<StateMachine<Reply>['apply']>;
-    readonly rollback: () => void;
+    readonly savepoint: Savepoint;
   } {
     const { stateMachine, nowMs, seed, featureLevel } = this.deps;
     const txn: TableTxn = this.txns.forTable(tableId);
-    const rollback = this.txns.savepoint();
+    const savepoint = this.txns.savepoint();
     const context = { nowMs, index: 0, featureLevel, random: seededRandom(seed, at), user, flags };
     try {
-      return { result: txn.withTableFaults(() => stateMachine.apply(txn, argv, context)), rollback };
+      return { result: txn.withTableFaults(() => stateMachine.apply(txn, argv, context)), savepoint };
     } catch (error) {
-      if (error instanceof TableFault) return { result: error, rollback };
+      if (error instanceof TableFault) return { result: error, savepoint };
       throw error;
     }
   }
@@ -168,8 +170,8 @@ export class CommandExecutor {
       ? Math.min(commands.length, commandIndex + 1 + LOOKAHEAD_COMMANDS_MAX)
       : 0;
     for (let at = commandIndex + 1; at < end && !isLoopBudgetSpent(this.deps.env); at++) {
-      const { result, rollback } = this.attempt(commands[at]!, at);
-      rollback();
+      const { result, savepoint } = this.attempt(commands[at]!, at);
+      savepoint.rollBack();
       if (result instanceof TableFault)
         for (const [name, tableKey] of missingRecords(result)) missing.set(name, tableKey);
     }

@@ -16,7 +16,7 @@ import type { TableInfo } from '../../cluster/topology.js';
 import { positionOfRow } from '../../slot/engine/range-mapped-engine.js';
 import { fromKeyName, keyInState, rowName } from '../../slot/model/key-encoding.js';
 import { groupIdAt, groupIdOfKey, isByRange } from '../../slot/model/table-layout.js';
-import type { KeyRecord, Notice } from '../../slot/model/txn.js';
+import type { KeyRecord, Notice, Savepoint } from '../../slot/model/txn.js';
 import type { PageId } from '../../slot/state/pool/page-pool.js';
 import { READ_AHEAD_BYTES_MAX } from '../../slot/state/pool/restarts.js';
 import type { ScanCursors } from '../../slot/state/scan/cursors.js';
@@ -172,18 +172,20 @@ export class TableTxns {
     return txn;
   }
 
-  /**
-   * Returns a function that rolls all tables back to this point. It covers all tables because one command may
-   * change two.
-   */
-  savepoint(): () => void {
-    const rollbacks = new Map([...this.txns.values()].map((txn) => [txn, txn.savepoint()]));
-    return () => {
-      for (const txn of this.txns.values()) {
-        const rollback = rollbacks.get(txn);
-        if (rollback === undefined) txn.reset();
-        else rollback();
-      }
+  /** The savepoint covers all tables, because one command may change two. */
+  savepoint(): Savepoint {
+    const savepoints = new Map([...this.txns.values()].map((txn) => [txn, txn.savepoint()]));
+    return {
+      release: () => {
+        for (const savepoint of savepoints.values()) savepoint.release();
+      },
+      rollBack: () => {
+        for (const txn of this.txns.values()) {
+          const savepoint = savepoints.get(txn);
+          if (savepoint === undefined) txn.reset();
+          else savepoint.rollBack();
+        }
+      },
     };
   }
 

@@ -521,9 +521,10 @@ export function runAtomic<R>(
 ): R[] {
   stateMachine.beginTransaction?.(commands.length);
   return commands.map((argv, position) => {
-    const rollBack = txn.savepoint();
+    const savepoint = txn.savepoint();
     const { reply, failed } = stateMachine.apply(txn, argv, contextOf(position));
-    if (failed) rollBack();
+    if (failed) savepoint.rollBack();
+    else savepoint.release();
     return reply;
   });
 }

@@ -275,7 +275,7 @@ export interface Txn extends View {
    */
   publish(notice: Notice): void;
   /**
-   * Starts recording changes to keys, and returns a function that lists them. Returns undefined if no client
+   * Starts recording changes to keys, and returns a function that lists them once. Returns undefined if no client
    * subscribes to keyspace events.
    */
   trackChanges(): (() => readonly KeyChange[]) | undefined;
@@ -294,11 +294,15 @@ export interface Txn extends View {
   applyWriteSet(writeSet: Buffer): void;
   /** Sets an internal record, or deletes it if `value` is undefined. */
   putInternal(name: string, value: Buffer | undefined): void;
-  /**
-   * Returns a function that undoes all changes made after this call. Roll back savepoints newest first, and
-   * each at most once.
-   */
-  savepoint(): () => void;
+  savepoint(): Savepoint;
+}
+
+/** A point between two commands. Call one of its methods, once. That also ends all later savepoints. */
+export interface Savepoint {
+  /** Keeps the later changes, and frees the values that they replaced. */
+  release(): void;
+  /** Undoes the later changes. */
+  rollBack(): void;
 }
 
 export interface CopyIntoOptions {

@@ -5,7 +5,7 @@
  * This class reads like a `ReadView`, and throws `WriteAttempted` as soon as the command would change
  * anything. The command then goes through the Raft log.
  */
-import { type Txn, WriteAttempted } from '../model/txn.js';
+import { type Savepoint, type Txn, WriteAttempted } from '../model/txn.js';
 import { ReadView } from './view.js';
 
 export class ReadOnlyTxn extends ReadView implements Txn {
@@ -17,9 +17,9 @@ export class ReadOnlyTxn extends ReadView implements Txn {
     return this.get(from) !== undefined && this.abortOnWrite();
   }
 
-  /** Returns a no-op, because there are never any changes to undo. */
-  savepoint(): () => void {
-    return () => {};
+  /** There are never any changes to undo. */
+  savepoint(): Savepoint {
+    return { release() {}, rollBack() {} };
   }
 
   trackChanges(): undefined {}

@@ -1,15 +1,10 @@
 /**
- * Maps with savepoints. They hold the uncommitted changes of a local transaction
- * (`slot/state/write-txn.ts`) to records and to pages.
- *
- * A *record* holds a key's type, expiry and value, and is buffered by *name* (the key as a latin1 string). A
- * large value is stored in separate *pages*, under an id called its *generation*.
+ * A map with savepoints, which holds a local transaction's uncommitted changes to records (`slot/state/write-txn.ts`).
+ * A *record* holds a key's type, expiry and value, and is buffered by *name* (the key as a latin1 string).
  */
 import type { KeyRecord } from '../model/txn.js';
-import type { PageNumber, TreePage } from '../tree/tree.js';
 import { hashName, rememberHash } from './pool/name-hash.js';
-import type { PageId } from './pool/page-pool.js';
-import type { GenerationChanges } from './write-set.js';
+import { UndoLog } from './undo-log.js';
 
 /**
  * An undo log entry: the buffered value of a name before it was set. `wasSet` is false if the buffer had no
@@ -35,8 +30,11 @@ export class TxnWrites<Value = KeyRecord> {
   private entries: { readonly name: string; readonly hash: number; record: Value | undefined }[] = [];
   /** A hash table with linear probing, at most half full. A cell is a place in `entries`, or -1. */
   private cells = NO_CELLS;
-  /** The undo log, which is recorded from the first savepoint on. */
-  private undoLog: PreviousValue<Value>[] | undefined;
+  private undoLog: UndoLog<PreviousValue<Value>> | undefined;
+
+  get size(): number {
+    return this.entries.length;
+  }
 
   has(name: string): boolean {
     return this.placeOf(name) >= 0;
@@ -49,7 +47,7 @@ export class TxnWrites<Value = KeyRecord> {
 
   set(name: string, record: Value | undefined): void {
     const place = this.placeOf(name);
-    this.undoLog?.push({
+    this.undoLog?.add({
       name,
       wasSet: place >= 0,
       record: place < 0 ? undefined : this.entries[place]!.record,
@@ -76,29 +74,23 @@ export class TxnWrites<Value = KeyRecord> {
   }
 
   /**
-   * Returns a savepoint for `rollBackTo`. This must be cheap, because a script takes one for each of its
-   * commands.
+   * Returns a savepoint, which either `release` or `rollBackTo` must end. This must be cheap, because a script takes
+   * one for each of its commands.
    */
   savepoint(): number {
-    this.undoLog ??= [];
-    return this.undoLog.length;
+    this.undoLog ??= new UndoLog(({ name }) => name);
+    return this.undoLog.open();
   }
 
-  /**
-   * Returns the value at the savepoint of each name that was set since then, in the order of their first
-   * change.
-   */
-  changedSince(savepoint: number): readonly PreviousValue<Value>[] {
-    const first = new Map<string, PreviousValue<Value>>();
-    for (const store of this.undoLog!.slice(savepoint))
-      if (!first.has(store.name)) first.set(store.name, store);
-    return [...first.values()];
+  /** Keeps the changes. Returns the values that they replaced, oldest first, in which a name may be repeated. */
+  release(savepoint: number): readonly PreviousValue<Value>[] {
+    const replaced = this.undoLog!.close(savepoint);
+    for (const previous of replaced) this.undoLog!.add(previous);
+    return replaced;
   }
 
   rollBackTo(savepoint: number): void {
-    const undoLog = this.undoLog!;
-    while (undoLog.length > savepoint) {
-      const { name, wasSet, record } = undoLog.pop()!;
+    for (const { name, wasSet, record } of this.undoLog!.close(savepoint).reverse()) {
       if (wasSet) this.entries[this.placeOf(name)]!.record = record;
       else {
         // This is the latest entry, so no search for another passes through its cell.
@@ -145,62 +137,4 @@ export class TxnWrites<Value = KeyRecord> {
     const entry = this.entries[place]!;
     return entry.hash === hash && entry.name === name;
   }
-}
-
-/** The buffered page writes of one large value. */
-interface GenerationWrites extends GenerationChanges {
-  /** Pages with this number or higher did not exist before the transaction. */
-  newFrom: PageNumber;
-  /** Pages by number. An undefined value means that the page was freed. */
-  readonly pages: Map<PageNumber, TreePage | undefined>;
-}
-
-/** Describes how to undo one page write. */
-interface UndoRecord {
-  readonly pages: Map<PageNumber, TreePage | undefined>;
-  readonly page: PageNumber;
-  readonly wasSet: boolean;
-  readonly content: TreePage | undefined;
-}
-
-/** Buffers changes to the pages of large values, by generation, until they are committed or discarded. */
-export class TxnPageWrites {
-  private readonly generations = new Map<string, GenerationWrites>();
-  /** The undo log, which is recorded from the first savepoint on. */
-  private undoLog: UndoRecord[] | undefined;
-
-  get all(): Iterable<GenerationChanges> {
-    return this.generations.values();
-  }
-
-  pagesOf(generation: string): ReadonlyMap<PageNumber, TreePage | undefined> | undefined {
-    return this.generations.get(generation)?.pages;
-  }
-
-  write({ generation, page }: PageId, content: TreePage | undefined, newFrom: PageNumber): void {
-    let written = this.generations.get(generation.name);
-    if (written === undefined) {
-      written = { generation, newFrom, pages: new Map() };
-      this.generations.set(generation.name, written);
-    }
-    written.newFrom = Math.min(written.newFrom, newFrom);
-    const { pages } = written;
-    this.undoLog?.push({ pages, page, wasSet: pages.has(page), content: pages.get(page) });
-    pages.set(page, content);
-  }
-
-  /** Returns a function that rolls back to this point. */
-  savepoint(): () => void {
-    this.undoLog ??= [];
-    const { undoLog } = this;
-    const undoLength = undoLog.length;
-    return () => {
-      while (undoLog.length > undoLength) undoWrite(undoLog.pop()!);
-    };
-  }
-}
-
-function undoWrite({ pages, page, wasSet, content }: UndoRecord): void {
-  if (wasSet) pages.set(page, content);
-  else pages.delete(page);
 }

@@ -37,6 +37,7 @@ import {
   type Notice,
   PageFault,
   type RowsKind,
+  type Savepoint,
   type Txn,
 } from '../model/txn.js';
 import { createGeneration, type Generation } from '../model/value-body.js';
@@ -63,7 +64,8 @@ import {
 import type { PageId } from './pool/page-pool.js';
 import type { LoadProgress } from './scan/scan-index-loader.js';
 import type { SlotState } from './slot-state.js';
-import { TxnPageWrites, TxnWrites } from './txn-writes.js';
+import { TxnPageWrites } from './txn-page-writes.js';
+import { TxnWrites } from './txn-writes.js';
 import { editFields, editItems, editSorted, removeExpiredFields } from './values/collection-handles.js';
 import { copyKey } from './values/copy-key.js';
 import type { PageWriter } from './values/paged-collections.js';
@@ -85,6 +87,9 @@ export interface GenerationCounter {
   allocated: number;
 }
 
+/** A transaction looks for replaced values after this many page writes, so small ones never do. */
+const SWEEP_PAGE_WRITES = { min: 64, perRecord: 0.25 };
+
 export class WriteTxn extends BaseView implements Txn, PageWriter {
   /** Buffered records by name. An undefined record means that the key was deleted. */
   private writes = new TxnWrites();
@@ -101,8 +106,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   readonly notices: Notice[] = [];
   /** True after `clear` (FLUSHALL or FLUSHDB). The committed keys are then invisible to this transaction. */
   private cleared = false;
-  /** The writes that `clear` has discarded. They still count as changes for WATCH. */
-  private discarded: TxnWrites[] | undefined;
+  /** The names whose writes `clear` has discarded. They still count as changed for WATCH. */
+  private discarded: Set<string> | undefined;
   /** True after a cross-slot transaction's flush, which deletes the keys one by one instead of clearing the slot. */
   dropsIndexes = false;
   /** The net change in the slot's key count. */
@@ -244,12 +249,16 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     if (!this.keyspaceEventsEnabled) return undefined;
     const { writes } = this;
     const savepoint = writes.savepoint();
-    const listChanges = (): readonly KeyChange[] =>
-      writes.changedSince(savepoint).map(({ name, wasSet, record }) => ({
+    const listChanges = (): readonly KeyChange[] => {
+      const before = new Map<string, CompactRecord | undefined>();
+      for (const { name, wasSet, record } of writes.release(savepoint))
+        if (!before.has(name)) before.set(name, wasSet ? record : this.committedRecord(name));
+      return Array.from(before, ([name, record]) => ({
         key: fromKeyName(name),
-        before: summarizeKey(wasSet ? record : this.committedRecord(name)),
+        before: summarizeKey(record),
         after: summarizeKey(writes.get(name)),
       }));
+    };
     // `clear` replaces `writes`. After a command that cleared the slot, there are no individual keys to
     // report.
     return () => (writes === this.writes ? listChanges() : []);
@@ -272,8 +281,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   clear(): void {
-    this.discarded ??= [];
-    this.discarded.push(this.writes);
+    this.discarded ??= new Set();
+    this.writes.forEach((_record, name) => void this.discarded!.add(name));
     this.writes = new TxnWrites();
     this.pageWrites = undefined;
     this.cleared = true;
@@ -303,19 +312,38 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     else this.claimKeys([pattern]);
   }
 
-  savepoint(): () => void {
+  savepoint(): Savepoint {
     const { cleared, dropsIndexes, sizeChange, writes, pageWrites, internalWrites } = this;
     const noticeCount = this.notices.length;
-    const savepoint = writes.savepoint();
-    const rollBackPages = pageWrites?.savepoint();
-    const internalSavepoint = internalWrites?.savepoint();
-    return () => {
-      rollBackPages?.();
-      if (internalSavepoint !== undefined) internalWrites!.rollBackTo(internalSavepoint);
-      writes.rollBackTo(savepoint);
-      this.notices.length = noticeCount;
-      Object.assign(this, { cleared, dropsIndexes, sizeChange, writes, pageWrites, internalWrites });
+    const ofRecords = writes.savepoint();
+    const ofPages = pageWrites?.savepoint();
+    const ofInternals = internalWrites?.savepoint();
+    return {
+      release: () => {
+        writes.release(ofRecords);
+        pageWrites?.release(ofPages!);
+        internalWrites?.release(ofInternals!);
+        this.dropReplacedPages();
+      },
+      rollBack: () => {
+        writes.rollBackTo(ofRecords);
+        pageWrites?.rollBackTo(ofPages!);
+        internalWrites?.rollBackTo(ofInternals!);
+        this.notices.length = noticeCount;
+        Object.assign(this, { cleared, dropsIndexes, sizeChange, writes, pageWrites, internalWrites });
+      },
     };
+  }
+
+  /**
+   * Frees the large values that the transaction has written and then replaced. This is safe only between commands, when
+   * every value has its record. Finding them visits all records, which is amortized over the page writes.
+   */
+  private dropReplacedPages(): void {
+    const { pageWrites, writes } = this;
+    const { min, perRecord } = SWEEP_PAGE_WRITES;
+    if (pageWrites !== undefined && pageWrites.recentWrites > min + perRecord * writes.size)
+      pageWrites.retainOnly(this.referencedGenerations());
   }
 
   /** Resets the transaction for the next command, discarding any uncommitted changes. */
@@ -362,8 +390,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   commit(touchesWatches = true): void {
     if (this.cleared) {
       this.state.clear();
-      for (const writes of this.discarded!)
-        for (const name of writes.asMap().keys()) this.state.watches.touch(name);
+      for (const name of this.discarded!) this.state.watches.touch(name);
     }
     const liveGenerations = this.referencedGenerations();
     this.state.publishAll(this.writes, liveGenerations, touchesWatches);
