@@ -3,6 +3,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseAddress } from '../../src/import-export/client/server-address.js';
+import { MasterMonitor } from '../../src/import-export/source/master-monitor.js';
 import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { encodeFileHeader, encodeKey } from '../../src/rdb/file-writer.js';
 import { writeModuleId } from '../../src/rdb/module-value.js';
@@ -267,6 +270,61 @@ test('a cutover without INFO does not take a stalled target for an idle source',
   const { code, stderr } = await importer.waitForExit();
   assert.equal(code, 0, stderr);
   assert.equal(await target.query('DBSIZE'), count + 1);
+});
+
+const BLOCK_FOR_FIVE_SECONDS = `
+  local function now() local time = redis.call('TIME') return time[1] + time[2] / 1e6 end
+  local deadline = now() + 5
+  while now() < deadline do end`;
+
+for (const [symptom, busyAfterMs, permission] of [
+  ['answers late', '60000', '+info'],
+  ['answers BUSY', '10', '+info'],
+  ['denies INFO', '10', '-info'],
+] as const) {
+  test(`a cutover waits for a stalled source that ${symptom}`, { skip }, async (context) => {
+    const { url, source, target, table } = await prepare(context);
+    await source.query(
+      'CONFIG',
+      'SET',
+      'busy-reply-threshold',
+      busyAfterMs,
+      'repl-ping-replica-period',
+      '60',
+    );
+    await source.query('ACL', 'SETUSER', 'default', permission);
+    const writes = setInterval(() => void source.query('INCR', 'counter'), 200);
+    context.after(() => clearInterval(writes));
+    const importer = await follow(context, [url, '--table', table, '--cut-over']);
+    clearInterval(writes);
+    const counter = String(await source.query('INCR', 'counter'));
+    await eventually(
+      'the import has caught up',
+      async () => (await target.query('GET', 'counter')) === counter,
+    );
+    await source.query('EVAL', BLOCK_FOR_FIVE_SECONDS, '0');
+    // The import gets its delayed reply before the next write.
+    await sleep(300);
+    await source.query('SET', 'last', 'write');
+    const { code, stderr } = await importer.waitForExit();
+    assert.equal(code, 0, stderr);
+    assert.equal(await target.query('GET', 'last'), 'write');
+  });
+}
+
+test('a distant source counts as responsive while its latency is steady', { skip }, async (context) => {
+  const { port } = await startRedis(context);
+  const monitor = new MasterMonitor(parseAddress(`127.0.0.1:${port}`));
+  context.after(() => monitor.close());
+  let nowMs = 0;
+  const responsiveFromMs = [];
+  for (const latencyMs of [2000, 2200, 6000, 2000]) {
+    const sampled = monitor.sample({ monotonicMs: () => nowMs });
+    nowMs += latencyMs;
+    await sampled;
+    responsiveFromMs.push(monitor.responsive?.fromMs);
+  }
+  assert.deepEqual(responsiveFromMs, [0, 0, undefined, 10_200]);
 });
 
 test('a cutover after the source has stopped fails only if changes are known to be missing', async (context) => {

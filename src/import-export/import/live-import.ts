@@ -30,7 +30,7 @@ export interface LiveProgress {
 }
 
 const TICK_MS = 1000;
-/** The source counts as idle once no client has written to it for this long and the import has caught up. */
+/** The source counts as idle once it has been responsive without writes for this long, and the import has caught up. */
 const IDLE_MS = 3000;
 
 interface MasterImport {
@@ -173,7 +173,7 @@ export class LiveImport {
   private async tick(): Promise<void> {
     const { env } = this;
     for (const { replicator } of this.imports) replicator.tick();
-    await Promise.all(this.imports.map(({ monitor }) => monitor.sampleOffset(env.monotonicMs())));
+    await Promise.all(this.imports.map(({ monitor }) => monitor.sample(env)));
     this.onProgress(this.progress);
     if (this.stopsWhenIdle && !this.isStopping && this.isIdle) await this.stop();
     if (!this.isFinished) this.timer = env.after(TICK_MS, () => void this.tick());
@@ -183,11 +183,11 @@ export class LiveImport {
     // A slow target keeps the replicators from reading, which would look like a source without writes.
     const { target } = this.importer.deps;
     if (target.commandsDone < target.commandsAdded) return false;
-    const now = this.env.monotonicMs();
-    return this.imports.every(({ replicator, monitor }) => {
-      const { newest } = monitor.lag;
-      const isCaughtUp = newest === undefined || replicator.appliedOffset >= newest;
-      return replicator.isStreaming && isCaughtUp && now - replicator.lastWriteAtMs >= IDLE_MS;
+    return this.imports.every(({ replicator, monitor: { lag, responsive } }) => {
+      if (responsive === undefined) return false;
+      const idleMs = responsive.untilMs - Math.max(responsive.fromMs, replicator.lastWriteAtMs);
+      const isCaughtUp = lag.newest === undefined || replicator.appliedOffset >= lag.newest;
+      return replicator.isStreaming && isCaughtUp && idleMs >= IDLE_MS;
     });
   }
 }

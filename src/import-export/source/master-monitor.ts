@@ -1,8 +1,11 @@
 /**
  * Reads a master's replication offset and key counts with INFO. If INFO is not permitted, the import works without
- * this information.
+ * this information. Also detects a stalled master, whose replication stream is as silent as that of an idle one.
  */
 
+import type { Reply } from '../../resp/reply.js';
+import type { Env } from '../../runtime/env.js';
+import type { Argv } from '../client/command-encoding.js';
 import { ReconnectingClient } from '../client/reconnecting-client.js';
 import { replyText } from '../client/reply-accessors.js';
 import type { Master } from './cluster-masters.js';
@@ -10,24 +13,38 @@ import { ReplicationLag } from './replication-lag.js';
 
 /** The number of numbered databases in a Talus cluster. */
 const TALUS_DATABASES = 16;
+/** A sample is slow if it takes this much longer than the fastest one, which approximates the network latency. */
+const SLOW_SAMPLE_MS = 1000;
+const STALLED_ERROR = /^(?:BUSY|LOADING) /;
 
 export class MasterMonitor {
   readonly lag = new ReplicationLag();
   /** False if the last sample failed, so that `lag` may be outdated. */
   isLagKnown = true;
+  /** The period of consecutive samples that the master answered promptly. Undefined if the last one failed or was slow. */
+  responsive: { readonly fromMs: number; readonly untilMs: number } | undefined;
+  private fastestSampleMs = Number.POSITIVE_INFINITY;
   private client: ReconnectingClient | undefined;
 
   constructor(private readonly address: Master['address']) {}
 
-  async sampleOffset(nowMs: number): Promise<void> {
-    const offset = await this.readOffset();
+  async sample(env: Pick<Env, 'monotonicMs'>): Promise<void> {
+    const startMs = env.monotonicMs();
+    // INFO alone can hide a stall: it succeeds during loading, and NOPERM takes precedence over BUSY.
+    const replies = await this.trySend([['INFO', 'replication'], ['PING']]);
+    const elapsedMs = env.monotonicMs() - startMs;
+    const offset = parseOffset(replyText(replies?.[0]) ?? '');
     this.isLagKnown = offset !== undefined;
-    if (offset !== undefined) this.lag.addSample(offset, nowMs);
+    if (offset !== undefined) this.lag.addSample(offset, startMs);
+
+    const isServing = replies?.every((reply) => reply.kind !== 'error' || !STALLED_ERROR.test(reply.text));
+    if (isServing) this.fastestSampleMs = Math.min(this.fastestSampleMs, elapsedMs);
+    const isPrompt = isServing && elapsedMs < this.fastestSampleMs + SLOW_SAMPLE_MS;
+    this.responsive = isPrompt ? { fromMs: this.responsive?.fromMs ?? startMs, untilMs: startMs } : undefined;
   }
 
   async readOffset(): Promise<number | undefined> {
-    const offset = /^master_repl_offset:(\d+)/m.exec(await this.info('replication'))?.[1];
-    return offset === undefined ? undefined : Number(offset);
+    return parseOffset(await this.info('replication'));
   }
 
   /** Returns the numbers of the databases that the master lists. */
@@ -70,16 +87,24 @@ export class MasterMonitor {
   }
 
   private async query(...argv: readonly string[]): Promise<string> {
+    return replyText((await this.trySend([argv]))?.[0]) ?? '';
+  }
+
+  private async trySend(commands: readonly Argv[]): Promise<readonly Reply[] | undefined> {
     try {
       this.client ??= await ReconnectingClient.open({ ...this.address, database: undefined });
-      const [info] = await this.client.sendAll([argv]);
-      return replyText(info) ?? '';
+      return await this.client.sendAll(commands);
     } catch {
-      return '';
+      return undefined;
     }
   }
 
   close(): void {
     this.client?.close();
   }
+}
+
+function parseOffset(info: string): number | undefined {
+  const offset = /^master_repl_offset:(\d+)/m.exec(info)?.[1];
+  return offset === undefined ? undefined : Number(offset);
 }
