@@ -1,6 +1,6 @@
 /** An import of any kind either stores every key of its source, or says which keys it has left out. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -344,9 +344,8 @@ test('a cutover after the source has stopped fails only if changes are known to 
   }
 });
 
-test('a live import of a cluster fails if keys move to a master that it does not follow', {
-  skip,
-}, async (context) => {
+/** Starts two masters. `old` has the key `moved`, and `added` has at most one hash slot. */
+async function startSourceCluster(context: TestContext, addedHasHashSlot = false) {
   const startNode = async () => {
     const bus = String(await freePort());
     const settings = ['--cluster-enabled', 'yes', '--cluster-port', bus, '--repl-diskless-sync-delay', '0'];
@@ -355,7 +354,8 @@ test('a live import of a cluster fails if keys move to a master that it does not
     return { port: String(port), bus, client, id: String(await client.query('CLUSTER', 'MYID')) };
   };
   const [old, added] = [await startNode(), await startNode()];
-  await old.client.query('CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
+  await old.client.query('CLUSTER', 'ADDSLOTSRANGE', '1', '16383');
+  await (addedHasHashSlot ? added : old).client.query('CLUSTER', 'ADDSLOTS', '0');
   await old.client.query('CLUSTER', 'MEET', '127.0.0.1', added.port, added.bus);
   for (const { client } of [old, added])
     await eventually('the cluster is up', async () =>
@@ -363,6 +363,13 @@ test('a live import of a cluster fails if keys move to a master that it does not
     );
   await old.client.query('SET', 'moved', '1');
   const slot = String(await old.client.query('CLUSTER', 'KEYSLOT', 'moved'));
+  return { old, added, slot };
+}
+
+test('a live import of a cluster fails if keys move to a master that it does not follow', {
+  skip,
+}, async (context) => {
+  const { old, added, slot } = await startSourceCluster(context);
   const start = (table: string): Promise<Child> =>
     follow(context, [`redis://127.0.0.1:${old.port}`, '--cluster', '--table', table]);
   const [before, during, after] = await Promise.all([start('6'), start('7'), start('8')]);
@@ -382,6 +389,36 @@ test('a live import of a cluster fails if keys move to a master that it does not
   );
   for (const { stderr } of outcomes) assert.match(stderr, /keys may be missing: .*; partial data remains/);
 });
+
+for (const hasHashSlot of [false, true]) {
+  test(`a scan import fails while keys move to a master ${hasHashSlot ? 'with' : 'without'} hash slots`, {
+    skip,
+  }, async (context) => {
+    const { target, table, stateDirectory } = await prepare(context);
+    const { old, added, slot } = await startSourceCluster(context, hasHashSlot);
+    const args = [`redis://127.0.0.1:${old.port}`, '--cluster', '--to', to, '--table', table];
+    const scan = (...flags: readonly string[]): Promise<CliOutcome> =>
+      runCli('import', ...args, '--scan', '--state-dir', stateDirectory, ...flags);
+    // The pause holds the import between discovering the masters and listing their keys.
+    await target.query('CLIENT', 'PAUSE', '60000', 'WRITE');
+    const running = scan();
+    await eventually('the import has started', () => existsSync(stateDirectory));
+    await added.client.query('CLUSTER', 'SETSLOT', slot, 'IMPORTING', old.id);
+    // Without MIGRATING, the owner reports a moved key as missing instead of redirecting the read.
+    if (!hasHashSlot) await old.client.query('CLUSTER', 'SETSLOT', slot, 'MIGRATING', added.id);
+    await old.client.query('MIGRATE', '127.0.0.1', added.port, 'moved', '0', '60000');
+    await target.query('CLIENT', 'UNPAUSE');
+    for (const { code, stdout, stderr } of [await running, await scan('--copy-only')]) {
+      assert.deepEqual([code, stdout], [1, '']);
+      assert.match(stderr, /keys may be missing/);
+    }
+
+    for (const { client } of [added, old]) await client.query('CLUSTER', 'SETSLOT', slot, 'NODE', added.id);
+    const { code, stderr } = await scan();
+    assert.equal(code, 0, stderr);
+    assert.deepEqual(await target.query('KEYS', '*'), ['moved']);
+  });
+}
 
 test('an import reports the pending entries that a large stream loses', { skip }, async (context) => {
   const { source, target, run } = await prepare(context);

@@ -12,9 +12,9 @@ import type { Env, Timer } from '../../runtime/env.js';
 import { maxOf } from '../../util/lists.js';
 import { plural } from '../../util/plural.js';
 import { formatAddress } from '../client/server-address.js';
-import type { Master } from '../source/cluster-masters.js';
+import { checkHashSlots, type Master, ReshardingDetected } from '../source/cluster-masters.js';
 import { MasterMonitor } from '../source/master-monitor.js';
-import { type Replicator, ReshardingDetected } from '../source/replicator.js';
+import type { Replicator } from '../source/replicator.js';
 import type { Importer } from './importer.js';
 
 export interface LiveProgress {
@@ -105,7 +105,7 @@ export class LiveImport {
     try {
       const all = Promise.all(this.imports.map(({ replicator }) => replicator.run()));
       await Promise.race([all, this.importer.deps.target.failed]);
-      await Promise.all(this.masters.map((master) => this.checkHashSlots(master)));
+      for (const reason of await checkHashSlots(this.masters)) this.unconfirmed.add(reason);
     } catch (error) {
       for (const { replicator } of this.imports) replicator.close();
       if (!this.progress.isStreaming || error instanceof ReshardingDetected)
@@ -119,18 +119,6 @@ export class LiveImport {
       });
       throw new Error(`${(error as Error).message}; all data and changes up to that point were imported`);
     }
-  }
-
-  /** In the replication stream, a key that moves to a master that is not being imported looks like a deletion. */
-  private async checkHashSlots({ address, hasResharded }: Master): Promise<void> {
-    const server = formatAddress(address);
-    const hasMoved = await hasResharded?.().catch(() => {
-      this.unconfirmed.add(`${server} did not answer CLUSTER NODES or CLUSTER SLOTS`);
-    });
-    if (hasMoved)
-      throw new ReshardingDetected(
-        `${server} reports that hash slots have moved to another master, so keys may be missing: import the cluster after its resharding or failover has finished`,
-      );
   }
 
   /**

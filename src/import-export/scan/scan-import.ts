@@ -17,7 +17,7 @@ import { replyNumber, replyText } from '../client/reply-accessors.js';
 import type { ServerAddress } from '../client/server-address.js';
 import type { Importer } from '../import/importer.js';
 import { IndexImport } from '../import/index-import.js';
-import type { Master } from '../source/cluster-masters.js';
+import { checkHashSlots, type Master } from '../source/cluster-masters.js';
 import { MARKER_PREFIX } from '../target/import-target.js';
 import { isMarkerKey, KeyTransfer, type SkippedKey, type TypedKey } from './key-transfer.js';
 import { importLibraries } from './library-import.js';
@@ -153,6 +153,8 @@ export class ScanImport {
       this.options.onProgress({ phase: 'verified', keys: verified, total });
     }
     if (!this.checkpoint.mayMerge) result.deleted = await this.deleteExtraKeys();
+    for (const reason of await checkHashSlots(this.options.masters))
+      this.importer.deps.report(`warning: cannot confirm that all keys were imported: ${reason}`);
     await this.copyFunctions();
     await this.indexImport().finish();
     await this.importer.deps.target.confirmStored();

@@ -14,22 +14,50 @@ export interface Master {
   readonly address: ServerAddress;
   owns(key: Buffer): boolean;
   /**
-   * Asks a master of a cluster whether hash slots have moved since the discovery, or are moving to a node that
-   * was not discovered. Rejects if the master does not answer.
+   * Asks a master of a cluster whether hash slots have moved since the discovery, or are moving.
+   * Rejects if the master does not answer.
    */
   hasResharded?(): Promise<boolean>;
 }
 
+/** Keys are being moved between the source's masters, so the imported data may be missing some of them. */
+export class ReshardingDetected extends Error {
+  override readonly name = 'ReshardingDetected';
+}
+
+/** Rejects if a hash slot is being migrated, so that the import fails before it writes anything. */
 export async function discoverClusterMasters(seed: ServerAddress): Promise<readonly Master[]> {
   const client = await RespClient.open({ ...seed, database: undefined });
   try {
     const reply = await client.send('CLUSTER', 'SLOTS');
     const ranges = replyItems(reply).map((range) => parseSlotRange(range, seed));
     if (ranges.length === 0) throw new Error('the source cluster has no hash slots assigned');
-    return groupByMaster(ranges);
+    const masters = groupByMaster(ranges);
+    await checkHashSlots(masters);
+    return masters;
   } finally {
     client.close();
   }
+}
+
+/**
+ * Throws if hash slots have moved or are moving, because a migrated key looks like a deleted one, both in the
+ * replication stream and to a scan. Returns a message for each master that could not be checked.
+ */
+export async function checkHashSlots(masters: readonly Master[]): Promise<readonly string[]> {
+  const unconfirmed: string[] = [];
+  const check = async ({ address, hasResharded }: Master): Promise<void> => {
+    const server = formatAddress(address);
+    const hasMoved = await hasResharded?.().catch(() => {
+      unconfirmed.push(`${server} did not answer CLUSTER NODES or CLUSTER SLOTS`);
+    });
+    if (hasMoved)
+      throw new ReshardingDetected(
+        `${server} reports that hash slots are moving or have moved to another master, so keys may be missing: import the cluster after its resharding or failover has finished`,
+      );
+  };
+  await Promise.all(masters.map(check));
+  return unconfirmed;
 }
 
 interface HashSlotRange {
@@ -64,6 +92,8 @@ function groupByMaster(ranges: readonly HashSlotRange[]): readonly Master[] {
   }));
 }
 
+const MIGRATING_OR_IMPORTING = /\[\d+-[<>]-\w+\]/;
+
 async function hasResharded(address: ServerAddress, discovered: readonly HashSlotRange[]): Promise<boolean> {
   const owners = new Array<string>(HASH_SLOTS).fill('');
   for (const { first, last, nodeIds } of discovered) owners.fill(nodeIds[0]!, first, last + 1);
@@ -72,8 +102,7 @@ async function hasResharded(address: ServerAddress, discovered: readonly HashSlo
     // CLUSTER SLOTS shows a migration only after its last key has moved. It is read second, so that a migration
     // that ends between the two commands is not missed.
     const [nodes] = await client.sendAll([['CLUSTER', 'NODES']]);
-    const destinations = [...(replyText(nodes) ?? '').matchAll(/\[\d+->-(\w+)\]/g)];
-    if (destinations.some(([, id]) => !owners.includes(id!))) return true;
+    if (MIGRATING_OR_IMPORTING.test(replyText(nodes) ?? '')) return true;
     // A master that has become a replica in a failover still forwards all changes.
     const hasMoved = replyItems(await client.send('CLUSTER', 'SLOTS'))
       .map((range) => parseSlotRange(range, address))

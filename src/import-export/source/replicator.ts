@@ -16,6 +16,7 @@ import { LinkBroken } from '../client/socket.js';
 import { RdbLoader, type RdbLoaderDeps } from '../import/rdb-loader.js';
 import { commandName } from '../target/key-finder.js';
 import { withAbsoluteExpiry } from './absolute-expiries.js';
+import { ReshardingDetected } from './cluster-masters.js';
 import { CommandTranslator, type ImportAction } from './command-translator.js';
 import { withoutImplicitFilterCreation } from './master-only-commands.js';
 import type { ReplicationLag } from './replication-lag.js';
@@ -53,11 +54,6 @@ const SYNCS_WITHOUT_PROGRESS_MAX = 3;
 interface SubmittedOffset {
   readonly count: number;
   readonly offset: number;
-}
-
-/** Keys are being moved between the source's masters, so the imported data may be missing some of them. */
-export class ReshardingDetected extends Error {
-  override readonly name = 'ReshardingDetected';
 }
 
 export class Replicator {
