@@ -136,6 +136,29 @@ test('--all-databases never writes a high database into the named table with tha
   }
 });
 
+test('a repeated scan of all databases includes those that have become empty', { skip }, async (context) => {
+  const { url, source, target, stateDirectory } = await prepare(context);
+  const scan = (...flags: readonly string[]): Promise<CliOutcome> =>
+    runCli('import', url, '--scan', '--all-databases', '--state-dir', stateDirectory, '--to', to, ...flags);
+  for (const databases of [['11', '12'], ['13']]) {
+    await source.query('FLUSHALL');
+    for (const database of databases) {
+      for (const client of [source, target]) await client.query('SELECT', database);
+      await source.query('SET', 'key', 'value');
+    }
+    assert.equal((await scan('--copy-only')).code, 0);
+    await source.query('FLUSHDB');
+    // The checkpoints cannot replace INFO, because the source may have new databases.
+    await source.query('ACL', 'SETUSER', 'default', '-info');
+    assert.match((await scan()).stderr, /INFO keyspace on the source failed/);
+    await source.query('ACL', 'SETUSER', 'default', '+info');
+    const { code, stderr } = await scan();
+    assert.equal(code, 0, stderr);
+    assert.deepEqual(await target.query('KEYS', '*'), []);
+    assert.ok(!existsSync(stateDirectory), 'the state is deleted');
+  }
+});
+
 test('a scan import names a key that the source cannot send, and copies the others', {
   skip,
 }, async (context) => {

@@ -38,7 +38,9 @@ export async function importByScanning(
   const { ScanImport } = await import('../../import-export/scan/scan-import.js');
   const { from, masters, to } = endpoints;
   const stateDirectory = resolve(expandPath(flags.stateDir ?? defaultStateDirectory(from, flags)));
-  const databases = flags.allDatabases ? await listDatabases(masters) : [Number(from.database ?? 0)];
+  const databases = flags.allDatabases
+    ? await listDatabases(masters, stateDirectory)
+    : [Number(from.database ?? 0)];
   // Some servers reject SELECT, and a Talus user starts in its own table, so database 0 is normally not selected.
   const selectsZero = flags.allDatabases && (await initialDatabase(masters[0]!)) !== 0;
   const onProgress = (progress: ScanProgress): void => progressLine.update(() => formatProgress(progress));
@@ -74,19 +76,24 @@ function defaultStateDirectory(from: ServerAddress, { table, allDatabases }: Sca
   return `talus-import-${createHash('sha256').update(identity).digest('hex').slice(0, ID_LENGTH)}`;
 }
 
-async function listDatabases(masters: readonly Master[]): Promise<readonly number[]> {
+/** Includes the databases of earlier runs, because INFO omits a database that has become empty since. */
+async function listDatabases(masters: readonly Master[], stateDirectory: string): Promise<readonly number[]> {
   const { MasterMonitor } = await import('../../import-export/source/master-monitor.js');
-  const databases = new Set<number>();
+  const { listCheckpointedDatabases } = await import('../../import-export/scan/scan-state.js');
+  const databases = new Set(await listCheckpointedDatabases(stateDirectory));
+  let hasAnswered = false;
   for (const { address } of masters) {
     const monitor = new MasterMonitor(address);
-    for (const database of await monitor.databases()) databases.add(database);
+    const counts = await monitor.keyCounts();
+    hasAnswered ||= counts !== undefined;
+    for (const database of counts?.keys() ?? []) databases.add(database);
     monitor.close();
   }
-  if (databases.size === 0)
+  if (!hasAnswered || databases.size === 0)
     throw new Error(
       'INFO keyspace on the source failed or lists no databases: import each database separately',
     );
-  return [...databases];
+  return [...databases].sort((a, b) => a - b);
 }
 
 async function initialDatabase({ address }: Master): Promise<number> {

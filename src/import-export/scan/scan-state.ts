@@ -6,7 +6,7 @@
  * Talus tables keep their cursors in a small cache, and silently restart the scan if a cursor has been evicted.
  */
 
-import { appendFile, mkdir, open, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
+import { appendFile, mkdir, open, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CreatedIndex } from '../import/index-import.js';
 import type { CreatedLibrary } from './library-import.js';
@@ -57,7 +57,7 @@ export class ScanState {
       return JSON.parse(await readFile(this.checkpointPath, 'utf8')) as Checkpoint;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-      throw this.unusable(error as Error);
+      throw unusable(this.directory, error as Error);
     }
   }
 
@@ -68,7 +68,7 @@ export class ScanState {
       await writeFile(temporary, JSON.stringify(checkpoint), { mode: FILE_MODE, flush: true });
       await rename(temporary, this.checkpointPath);
     } catch (error) {
-      throw this.unusable(error as Error);
+      throw unusable(this.directory, error as Error);
     }
   }
 
@@ -117,10 +117,21 @@ export class ScanState {
     for (const path of [this.checkpointPath, this.keysPath]) await rm(path, { force: true });
     await rmdir(this.directory).catch(() => {});
   }
+}
 
-  private unusable({ message }: Error): Error {
-    return new Error(`cannot use the state directory ${this.directory} (see --state-dir): ${message}`);
+/** Returns the databases whose import an earlier run has started but not completed. */
+export async function listCheckpointedDatabases(directory: string): Promise<readonly number[]> {
+  try {
+    const names = await readdir(directory);
+    return names.flatMap((name) => /^checkpoint-(\d+)\.json$/.exec(name)?.[1] ?? []).map(Number);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+    throw unusable(directory, error as Error);
   }
+}
+
+function unusable(directory: string, { message }: Error): Error {
+  return new Error(`cannot use the state directory ${directory} (see --state-dir): ${message}`);
 }
 
 function withLength(bytes: Buffer): Buffer {
