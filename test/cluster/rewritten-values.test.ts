@@ -22,6 +22,7 @@ const otherDatabase = [
 
 const CASES: Record<string, (string | number)[][]> = {
   'a short value': setBits,
+  'a short value between reads': setBits.flatMap((command) => [command, ['getrange', 'bits', 0, 0]]),
   'a short value in a script': [bitScript],
   'a short value in a cross-slot transaction': [...setBits, ...otherDatabase],
   'the pages of a value': [

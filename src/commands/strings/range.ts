@@ -4,8 +4,10 @@
  * The cost depends only on the part that is read or changed, not on the length of the string
  * (`slot/state/values/string-handles.ts`). These commands preserve the key's expiry.
  */
+
 import { bulk, integer, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
+import { copyIfSmallSlice } from '../../util/bytes.js';
 import { indexArgument, integerArgument } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
 import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
@@ -69,7 +71,8 @@ function runGetrange(view: View, args: Args): Reply {
   const text = openString(view, args[1]!);
   if (text === undefined) return bulk(EMPTY);
   const { from, to } = resolveByteRange(text.length, start, end);
-  return bulk(text.slice(from, to));
+  // A transaction keeps its replies until it ends, and a slice would keep this version of the value alive.
+  return bulk(copyIfSmallSlice(text.slice(from, to)));
 }
 
 /**
