@@ -106,6 +106,8 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     calls: `
       multi ; <set K$ v ;> exec
       multi ; <get K$ ;> exec
+      multi ; <set T$ v ; scan 0 count 1 ;> exec
+      eval "local c='0' repeat local r=redis.call('scan',c) c=r[1] redis.call('del','x',unpack(r[2])) until c=='0'" 0
       eval "for i=1,#KEYS do redis.call('set',KEYS[i],'v') end" N <K$>
       eval "for i=1,#KEYS do redis.call('get',KEYS[i]) end" N <K$>
       eval_ro "for i=1,#KEYS do redis.call('get',KEYS[i]) end" N <K$>

@@ -36,6 +36,10 @@ export class TxnWrites<Value = KeyRecord> {
     return this.entries.length;
   }
 
+  nameAt(place: number): string {
+    return this.entries[place]!.name;
+  }
+
   has(name: string): boolean {
     return this.placeOf(name) >= 0;
   }

@@ -46,6 +46,7 @@ import type { PageId } from './pool/page-pool.js';
 import type { ScanIndexPage } from './scan/scan-index.js';
 import { type ScanEntry, scanEntryOf } from './scan/scan-index-block.js';
 import type { ReadonlyLoadProgress } from './scan/scan-index-loader.js';
+import type { WrittenKeys } from './scan/written-keys.js';
 import type { SlotState } from './slot-state.js';
 import { readFields, readItems, readSorted } from './values/collection-handles.js';
 import type { PageReader } from './values/paged-collections.js';
@@ -85,7 +86,7 @@ export abstract class BaseView implements View, PageReader {
    * Returns the records that this transaction has written but not committed, which a scan must merge with the
    * committed keys. Returns undefined if there are none.
    */
-  protected abstract overlay(): Iterable<CachedRecord> | undefined;
+  protected abstract overlay(): WrittenKeys | undefined;
   /** True if the transaction has cleared the slot, after which it sees only its own changes. */
   protected abstract readonly isCleared: boolean;
   /** Called when an expired key is found. */
@@ -368,18 +369,27 @@ export abstract class BaseView implements View, PageReader {
   private merge(
     { rows, next }: ScanIndexPage,
     scanRange: ScanRange,
-    overlay: Iterable<CachedRecord>,
+    overlay: WrittenKeys,
   ): readonly ScanEntry[] {
     const { isBackwards } = scanRange;
     const from = isBackwards ? (next ?? scanRange.from) : scanRange.from;
     const to = isBackwards ? scanRange.to : (next ?? scanRange.to);
     const entries = new Map(rows.map((row) => [toKeyName(row.key), row]));
-    for (const cached of overlay) {
+    let liveCount = 0;
+    let previous: ScanPosition | undefined;
+    for (const cached of overlay.within({ ...scanRange, from, to })) {
       const { name, record } = cached;
       const position = this.state.order.positionOf(cached);
-      if (isBefore(position, from) || (to !== undefined && !isBefore(position, to))) continue;
-      if (record === undefined) entries.delete(name);
-      else entries.set(name, scanEntryOf(cached, position));
+      if (record === undefined) {
+        entries.delete(name);
+        continue;
+      }
+      const entry = scanEntryOf(cached, position);
+      entries.set(name, entry);
+      // `buildScanPage` stops here at the latest, so the later changes do not matter.
+      if (liveCount >= scanRange.count && position !== previous) break;
+      if (!this.isExpired(entry.expireAtMs)) liveCount++;
+      previous = position;
     }
     const sorted = [...entries.values()].sort(this.isByRange ? compareByName : compareByHash);
     return isBackwards ? sorted.reverse() : sorted;

@@ -51,7 +51,6 @@ import type {
 } from '../model/value-handles.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
 import {
-  type CachedRecord,
   type CompactRecord,
   expiresWithFields,
   expiryOf,
@@ -63,6 +62,7 @@ import {
 } from './pool/cached-record.js';
 import type { PageId } from './pool/page-pool.js';
 import type { LoadProgress } from './scan/scan-index-loader.js';
+import { WrittenKeys } from './scan/written-keys.js';
 import type { SlotState } from './slot-state.js';
 import { TxnPageWrites } from './txn-page-writes.js';
 import { TxnWrites } from './txn-writes.js';
@@ -93,6 +93,7 @@ const SWEEP_PAGE_WRITES = { min: 64, perRecord: 0.25 };
 export class WriteTxn extends BaseView implements Txn, PageWriter {
   /** Buffered records by name. An undefined record means that the key was deleted. */
   private writes = new TxnWrites();
+  private writtenKeys: WrittenKeys | undefined;
   /** Buffered page writes. Allocated lazily, because most commands have none. */
   private pageWrites: TxnPageWrites | undefined;
   /** Buffered writes to internal records. Allocated lazily, because most commands have none. */
@@ -327,6 +328,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
       },
       rollBack: () => {
         writes.rollBackTo(ofRecords);
+        this.writtenKeys?.onRolledBack();
         pageWrites?.rollBackTo(ofPages!);
         internalWrites?.rollBackTo(ofInternals!);
         this.notices.length = noticeCount;
@@ -351,6 +353,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     this.entriesRead = 0;
     this.pagesMissed = 0;
     this.writes.clear();
+    this.writtenKeys = undefined;
     this.pageWrites = undefined;
     this.internalWrites = undefined;
     this.generationsAllocated = 0;
@@ -441,12 +444,11 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return content ?? super.pageAt(pageId);
   }
 
-  protected override overlay(): readonly CachedRecord[] | undefined {
-    const cachedRecords: CachedRecord[] = [];
-    this.writes.forEach((record, name) => {
-      cachedRecords.push(this.state.order.createRecord(name, record));
-    });
-    return cachedRecords.length === 0 ? undefined : cachedRecords;
+  protected override overlay(): WrittenKeys | undefined {
+    const { writes } = this;
+    if (writes.size === 0) return undefined;
+    if (this.writtenKeys?.writes !== writes) this.writtenKeys = new WrittenKeys(writes, this.state.order);
+    return this.writtenKeys;
   }
 
   protected override needsLoad(key: Buffer, isHeadEnough: boolean): boolean {
