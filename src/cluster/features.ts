@@ -131,6 +131,8 @@ export const PATTERN_CLAIMS_LEVEL = 8;
 export const LOCAL_CURSORS_LEVEL = 8;
 /** From this level on, the size of a script's reply, and of each command that it calls, is limited. */
 export const SCRIPT_COPY_LIMIT_LEVEL = 8;
+/** Nodes below this level cannot apply a lock that does not return the records of its keys. */
+export const LOCK_WITHOUT_RECORDS_LEVEL = 8;
 /** From this level on, `XDELEX ... ACKED` reports an unacknowledged id even if it has no entry, as Redis does. */
 export const XDELEX_PENDING_LEVEL = 8;
 /** Nodes below this level do not accept the flag that marks a request as traced. */

@@ -167,13 +167,19 @@ function readRecords(view: View, keys: readonly Buffer[]): readonly Reply[] {
 }
 
 /**
- * Locks the keys (the prepare phase). Also returns their records, because the transaction is about to read
+ * Locks the keys (the prepare phase). Normally returns their records, because the transaction is about to read
  * them.
  */
 function lock(txn: Txn, command: LockCommand): Reply {
   const name = lockRecordName(command.txnId);
   const existingLock = txn.internal(name);
-  const records = readRecords(txn, keysOfInternalCommand(command));
+  const keys = keysOfInternalCommand(command);
+  if (command.omitsRecords) {
+    // Like reading the records, this deletes the expired keys.
+    txn.prefetch(keys, true);
+    for (const key of keys) txn.head(key);
+  }
+  const records = command.omitsRecords ? [] : readRecords(txn, keys);
   txn.putInternal(name, encodeLock(mergeLocks(existingLock && decodeLock(existingLock), lockSetOf(command))));
   return array(records);
 }

@@ -16,9 +16,10 @@
  * rejection. After that, only the coordinator slot's log determines whether the transaction committed.
  */
 
-import { READ_VALIDATION_LEVEL } from '../../cluster/features.js';
+import { LOCK_WITHOUT_RECORDS_LEVEL, READ_VALIDATION_LEVEL } from '../../cluster/features.js';
 import { error, type Reply } from '../../resp/reply.js';
 import { type Env, pause } from '../../runtime/env.js';
+import { OutOfMemory, type Reservation } from '../../runtime/memory/account.js';
 import type {
   CommitCommand,
   InternalCommand,
@@ -43,6 +44,7 @@ import { CommandExecutor, type CommandExecutorDeps, type ExecutionResult } from 
 import {
   DistTxnTables,
   type DistTxnTablesDeps,
+  hasManyKeys,
   ReadLimitExceeded,
   type TableTxns,
 } from './dist-txn-tables.js';
@@ -64,6 +66,9 @@ export interface TxnCoordinatorDeps {
   readonly locks: LocksByGroup;
   /** The deadline, on the monotonic clock. */
   readonly deadlineMs: number;
+  /** Holds the records of a transaction with many keys. The caller releases it. */
+  readonly memory: Reservation;
+  readonly proposalBytesMax: number;
   /** Returns the current time on the coordinator slot's clock, which the commands use for key expiry. */
   nowMs(): number;
   /** Reads an internal record of the coordinator slot, such as a script. */
@@ -131,6 +136,8 @@ export class TxnCoordinator {
    * attempt could need different keys.
    */
   private timeAndSeed: { readonly nowMs: number; readonly seed: number } | undefined;
+  /** Whether the records are fetched after the locks instead of with them. */
+  private fetchesInBatches = false;
 
   constructor(private readonly deps: TxnCoordinatorDeps) {
     this.requiredLocks = mergeLocks([new Map([[deps.coordinator, new Map()]]), deps.locks]);
@@ -141,6 +148,7 @@ export class TxnCoordinator {
     });
     this.locks = new LockSet(deps.id, {
       watched: deps.distTxn.watched,
+      omitsRecords: () => this.fetchesInBatches,
       write: (groupId, body) => deps.send('write', groupId, body),
       onRecord: (groupId, key, row) => this.tables.cacheRecord(groupId, key, row),
     });
@@ -150,7 +158,7 @@ export class TxnCoordinator {
     let failure = await this.lockAll();
     for (let attempt = 1; failure === undefined; attempt++) {
       this.holdsWrites = attempt > ATTEMPTS_BEFORE_WRITE_HOLD;
-      const result = await this.executeCommands();
+      const result = await this.executeCommands().catch(outcomeOfFailure);
       if (this.staleRouteFailure !== undefined) return this.releaseAndReturn(this.staleRouteFailure);
       if (result !== undefined && 'kind' in result) return this.releaseAndReturn(result);
       const additionalLocks = this.findMissingLocks(result);
@@ -182,6 +190,9 @@ export class TxnCoordinator {
 
   private lockAll(): Promise<Failure | undefined> {
     this.tables.clearCache();
+    this.deps.memory.release();
+    this.fetchesInBatches =
+      this.deps.topology.featureLevel >= LOCK_WITHOUT_RECORDS_LEVEL && hasManyKeys(this.requiredLocks);
     this.timeAndSeed = undefined;
     return this.locks.acquireAll(this.requiredLocks);
   }
@@ -206,13 +217,10 @@ export class TxnCoordinator {
     return this.locks.lockMode(groupId, toKeyName(key)) === 'exclusive';
   }
 
-  /**
-   * Executes the commands once. Resolves to undefined if they must run again, because keys must be locked
-   * first or a slot has changed.
-   */
-  private async executeCommands(): Promise<ExecutionResult | Outcome<Reply> | undefined> {
+  private async executeCommands(): Promise<ExecutionResult | Outcome<Reply>> {
     const { deps, tables } = this;
     const { env, stateMachine, coordinator, keyspaceEventsEnabled, readInternal, distTxn } = deps;
+    if (this.fetchesInBatches) await tables.fetchInBatches(this.requiredLocks, deps.memory);
     this.timeAndSeed ??= { nowMs: deps.nowMs(), seed: env.random.u32() };
     this.wholeSlotReader = createWholeSlotReader(
       deps.id,
@@ -230,21 +238,15 @@ export class TxnCoordinator {
       accessHistories: deps.accessHistories,
       ...this.timeAndSeed,
     });
-    try {
-      const result = await executor.run(distTxn.commands, this.requiredLocks);
-      return 'txns' in result ? result : singleReply(result);
-    } catch (error) {
-      if (error instanceof LocksRequired || error instanceof SlotsChanged) return undefined;
-      if (error instanceof ReadLimitExceeded) return singleReply(READ_LIMIT_EXCEEDED);
-      if (error instanceof RowsUnavailable) return TIMED_OUT;
-      throw error;
-    }
+    const result = await executor.run(distTxn.commands, this.requiredLocks);
+    return 'txns' in result ? result : singleReply(result);
   }
 
   private async commit({ replies, txns }: ExecutionResult): Promise<Outcome<Reply>> {
     const { coordinator, id } = this.deps;
     const done = { kind: 'done', replies } as const;
-    const writeSets = txns.writeSets();
+    const writeSets = txns.writeSets(this.deps.proposalBytesMax);
+    if (writeSets === undefined) return this.releaseAndReturn({ kind: 'rejected', reason: 'tooLarge' });
     if (writeSets.size === 0 && !hasMessages(txns)) return this.finishReadOnly(done, txns);
     const { groups } = this.locks;
     invariant(
@@ -313,6 +315,15 @@ export class TxnCoordinator {
  */
 const TIMED_OUT = { kind: 'rejected', reason: 'timeout' } as const;
 const EMPTY_WRITE_SET = Buffer.alloc(0);
+
+/** Returns undefined if the commands must run again, because keys must be locked first or a slot has changed. */
+function outcomeOfFailure(failure: unknown): Outcome<Reply> | undefined {
+  if (failure instanceof LocksRequired || failure instanceof SlotsChanged) return undefined;
+  if (failure instanceof ReadLimitExceeded) return singleReply(READ_LIMIT_EXCEEDED);
+  if (failure instanceof OutOfMemory) return singleReply(error(failure.message));
+  if (failure instanceof RowsUnavailable) return TIMED_OUT;
+  throw failure;
+}
 
 /**
  * Returns the reader for commands that read whole slots, such as KEYS and DBSIZE, or undefined if some node

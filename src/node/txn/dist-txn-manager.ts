@@ -16,6 +16,7 @@ import { isRead, lookupCommand } from '../../commands/core/command-table.js';
 import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import { type Env, every, type Timer } from '../../runtime/env.js';
+import { Reservation } from '../../runtime/memory/account.js';
 import { type CommitCommand, coversWholeSlot } from '../../slot/model/internal-commands.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { PrecomputedReplies, WriteId } from '../../slot/model/receipts.js';
@@ -225,6 +226,7 @@ export class DistTxnManager implements DistTxnDriver {
         ...coordinatorDeps,
         mayWrite: fastPathNames.length > 0,
       }).run();
+      coordinatorDeps.memory.release();
       // A merge empties its source slot, so the commands may have missed the slot's scripts and functions.
       if (coordinator.slot.state.ownership.mergeTarget !== undefined) break;
       if (outcome === 'changed') continue;
@@ -320,7 +322,7 @@ export class DistTxnManager implements DistTxnDriver {
     const { env, node, fatal } = this.deps;
     const coordinatorDeps = this.createCoordinatorDeps(coordinator, txns);
     if (coordinatorDeps === undefined) return Promise.resolve(NOT_LEADER);
-    const { id, sender } = coordinatorDeps;
+    const { id, sender, proposalBytesMax } = coordinatorDeps;
     if (coordinatorDeps.deadlineMs <= env.monotonicMs()) return Promise.resolve(TIMED_OUT);
     return new Promise((complete) => {
       let commitTimer: Timer | undefined;
@@ -332,7 +334,6 @@ export class DistTxnManager implements DistTxnDriver {
           // A deposed leader may learn the outcome much later. The transaction stays in progress until then,
           // but its client gets `unknown` on time.
           commitTimer = env.after(node.router.settings.requestTimeoutMs, () => complete({ kind: 'unknown' }));
-          const { proposalBytesMax } = coordinator.slot.settings.raft;
           return sender.commit(command, commitReplies(txns, replies, proposalBytesMax));
         },
         resolve: (others) => this.resolver.resolve(id, coordinatorDeps.coordinator, others),
@@ -340,6 +341,7 @@ export class DistTxnManager implements DistTxnDriver {
       this.inProgress.add(id);
       txnCoordinator.run().then((outcome) => {
         this.inProgress.delete(id);
+        coordinatorDeps.memory.release();
         commitTimer?.cancel();
         complete(outcome);
       }, fatal);
@@ -389,6 +391,8 @@ export class DistTxnManager implements DistTxnDriver {
     return {
       ...{ sender, env, stateMachine: node.view.costs.instrument(stateMachine) },
       ...{ id, coordinator, topology, distTxn, locks, deadlineMs },
+      memory: new Reservation(env.memory.transactions),
+      proposalBytesMax: slot.settings.raft.proposalBytesMax,
       nowMs: () => slot.clock.nowMs(),
       readInternal: (name) => slot.state.internal.get(name),
       cursorsOf: ({ slots, tableId }) =>

@@ -13,6 +13,7 @@
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
+import type { Reservation } from '../../runtime/memory/account.js';
 import { positionOfRow } from '../../slot/engine/range-mapped-engine.js';
 import { fromKeyName, keyInState, rowName } from '../../slot/model/key-encoding.js';
 import { groupIdAt, groupIdOfKey, isByRange } from '../../slot/model/table-layout.js';
@@ -23,7 +24,9 @@ import type { ScanCursors } from '../../slot/state/scan/cursors.js';
 import { SlotState } from '../../slot/state/slot-state.js';
 import { encodeWriteSet, type GenerationChanges, type WriteSet } from '../../slot/state/write-set.js';
 import { invariant } from '../../util/assert.js';
-import type { GroupKey } from '../routing/dist-txn.js';
+import { groupBy } from '../../util/group-by.js';
+import { sumOf } from '../../util/lists.js';
+import type { GroupKey, LocksByGroup } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { chunk } from './chunk.js';
 import { type RemoteRowsDeps, RemoteRowsEngine, RowsUnavailable } from './remote-rows-engine.js';
@@ -32,6 +35,16 @@ import { TableTxn, type TableTxnDeps } from './table-txn.js';
 /** Limit on the bytes that one transaction fetches from slots. */
 export const FETCHED_BYTES_MAX = 67_108_864;
 const READ_AHEAD_BATCH_PAGES = 64;
+/** A record has up to about 64 KiB, and its size is known only when it arrives. */
+const RECORDS_IN_FLIGHT_MAX = 1024;
+/** A record is held in its encoded form, in its decoded form, and possibly in a changed version. */
+const COPIES_PER_RECORD = 3;
+
+/** Returns true if the records of these keys must be read with `fetchInBatches`. */
+export function hasManyKeys(locks: LocksByGroup): boolean {
+  return sumOf([...locks.values()], ({ size }) => size) > RECORDS_IN_FLIGHT_MAX;
+}
+
 /** Thrown when the transaction has fetched more than `FETCHED_BYTES_MAX`. */
 export class ReadLimitExceeded extends Error {
   override readonly name = 'ReadLimitExceeded';
@@ -51,6 +64,8 @@ export class DistTxnTables {
   private fetchedBytes = 0;
   private bytesAhead = 0;
   private isReadingAhead = false;
+  private batchBytes = 0;
+  private isFetchingBatches = false;
 
   constructor(
     private readonly txnId: string | undefined,
@@ -82,6 +97,25 @@ export class DistTxnTables {
   cacheRecord(groupId: number, key: Buffer, row: Buffer | undefined): void {
     const table = this.tableOfGroup(groupId);
     if (table !== undefined) this.getEngine(table.tableId).cacheRow(rowName(key, isByRange(table)), row);
+  }
+
+  /**
+   * Caches the records of the keys. They do not count toward the read limit, but are charged to `memory`, which throws
+   * `OutOfMemory` if they do not fit. After a failure, the transaction must end.
+   */
+  async fetchInBatches(locks: LocksByGroup, memory: Reservation): Promise<void> {
+    this.isFetchingBatches = true;
+    for (const [table, groups] of groupBy([...locks], ([groupId]) => this.tableOfGroup(groupId))) {
+      if (table === undefined) continue;
+      const names = groups.flatMap(([, lock]) => [...lock.keys()]);
+      const rowOf = (name: string): Buffer => keyInState(0, rowName(fromKeyName(name), isByRange(table)));
+      for (const batch of chunk(names, RECORDS_IN_FLIGHT_MAX)) {
+        this.batchBytes = 0;
+        await this.getEngine(table.tableId).getMany(batch.map(rowOf));
+        memory.grow(COPIES_PER_RECORD * this.batchBytes);
+      }
+    }
+    this.isFetchingBatches = false;
   }
 
   /** Drops all cached rows. Called after the transaction has released its locks. */
@@ -125,7 +159,8 @@ export class DistTxnTables {
       ...this.deps,
       groupOf: (name) => groupIdAt(table, positionOfRow(keyInState(0, name), isByRange(table))!),
       onBytesFetched: (bytes) => {
-        if (this.isReadingAhead) this.bytesAhead += bytes;
+        if (this.isFetchingBatches) this.batchBytes += bytes;
+        else if (this.isReadingAhead) this.bytesAhead += bytes;
         else this.fetchedBytes += bytes;
         if (this.fetchedBytes > FETCHED_BYTES_MAX) throw new ReadLimitExceeded();
       },
@@ -202,12 +237,17 @@ export class TableTxns {
     );
   }
 
-  /** Returns the encoded write set of each group, for its slot to apply. */
-  writeSets(): ReadonlyMap<number, Buffer> {
+  /** Returns the encoded write set of each group, for its slot to apply, or undefined if they exceed `bytesMax`. */
+  writeSets(bytesMax: number): ReadonlyMap<number, Buffer> | undefined {
+    let bytesLeft = bytesMax;
     const writeSets = new Map<number, Buffer>();
     for (const [tableId, txn] of this.txns)
-      for (const [groupId, groupChanges] of splitChangesByGroup(txn.toWriteSet(), this.tables.get(tableId)))
-        writeSets.set(groupId, encodeWriteSet(groupChanges));
+      for (const [groupId, groupChanges] of splitChangesByGroup(txn.toWriteSet(), this.tables.get(tableId))) {
+        const writeSet = encodeWriteSet(groupChanges, bytesLeft);
+        if (writeSet === undefined) return undefined;
+        bytesLeft -= writeSet.length;
+        writeSets.set(groupId, writeSet);
+      }
     return writeSets;
   }
 

@@ -27,6 +27,8 @@ export type Failure = Exclude<RouteOutcome, { kind: 'done' }>;
 
 export interface LockSetDeps {
   readonly watched: readonly Watched[];
+  /** Returns true if the transaction fetches the records itself, once it has the locks. */
+  omitsRecords(): boolean;
   /** Sends a write to a group. Writes to the same group stay in order. */
   write(groupId: number, body: RequestBody): Promise<RouteOutcome>;
   /**
@@ -116,6 +118,7 @@ export class LockSet {
     const command: LockCommand = {
       ...{ kind: 'lock', txnId: this.txnId, waits },
       ...{ exclusive: keysIn('exclusive'), shared: keysIn('shared') },
+      ...(this.deps.omitsRecords() && { omitsRecords: true }),
     };
     const body: RequestBody = { ...internalBatch(command), ...(watched.length > 0 && { watched }) };
     const hadLocks = this.lockedGroups.has(groupId);
@@ -126,10 +129,11 @@ export class LockSet {
     // The slot is being restored (`bulk-load/fence.ts`), or has just found one of the keys corrupt.
     if (outcome.replies[0]!.kind === 'error') return { kind: 'rejected', reason: 'timeout' };
     const rows = arrayItems(outcome.replies[0]!);
-    keysOfInternalCommand(command).forEach((key, i) => {
-      const row = rows[i];
-      this.deps.onRecord(groupId, key, row?.kind === 'bulk' ? row.bytes : undefined);
-    });
+    if (!command.omitsRecords)
+      keysOfInternalCommand(command).forEach((key, i) => {
+        const row = rows[i];
+        this.deps.onRecord(groupId, key, row?.kind === 'bulk' ? row.bytes : undefined);
+      });
     this.held.set(groupId, mergeLocks(this.held.get(groupId), lock));
     return undefined;
   }

@@ -9,6 +9,7 @@
  * needs no validation, because its own time is that point.
  */
 import { error, type Reply } from '../../resp/reply.js';
+import { OutOfMemory } from '../../runtime/memory/account.js';
 import type { InternalCommand, ReadSet } from '../../slot/model/internal-commands.js';
 import { fromKeyName, keyInState, parseRecordKey } from '../../slot/model/key-encoding.js';
 import type { KeyLockSet } from '../../slot/model/lock-table.js';
@@ -16,10 +17,9 @@ import { internalBatch } from '../../slot/model/request-body.js';
 import { isPageRow } from '../../slot/state/write-set.js';
 import type { LocksByGroup } from '../routing/dist-txn.js';
 import type { RouteOutcome } from '../routing/route.js';
-import { chunk } from './chunk.js';
 import { CommandExecutor, type ExecutionResult } from './command-executor.js';
 import { createWholeSlotReader, hasMessages, type TxnCoordinatorDeps } from './coordinator.js';
-import { DistTxnTables, ReadLimitExceeded } from './dist-txn-tables.js';
+import { DistTxnTables, hasManyKeys, ReadLimitExceeded } from './dist-txn-tables.js';
 import { SlotsChanged } from './whole-slot-reader.js';
 
 export type OptimisticReadDeps = Pick<
@@ -31,6 +31,7 @@ export type OptimisticReadDeps = Pick<
   | 'topology'
   | 'distTxn'
   | 'locks'
+  | 'memory'
   | 'nowMs'
   | 'readInternal'
   | 'cursorsOf'
@@ -59,9 +60,6 @@ class ReadAborted extends Error {
     super();
   }
 }
-
-/** Maximum number of keys in one request. */
-const KEYS_PER_REQUEST_MAX = 4096;
 
 export class OptimisticRead {
   /** The reads so far, by Raft group id. Each has its keys and their read version. */
@@ -120,7 +118,7 @@ export class OptimisticRead {
     } catch (error) {
       if (error instanceof ReadAborted) return error.outcome;
       if (error instanceof SlotsChanged) return 'changed';
-      if (error instanceof ReadLimitExceeded) return 'writes';
+      if (error instanceof ReadLimitExceeded || error instanceof OutOfMemory) return 'writes';
       throw error;
     }
   }
@@ -130,7 +128,8 @@ export class OptimisticRead {
    * the round trip to validate it.
    */
   private async readAllDeclaredKeys(locks: LocksByGroup): Promise<void> {
-    const { coordinator } = this.deps;
+    const { coordinator, memory } = this.deps;
+    if (hasManyKeys(locks)) return this.tables.fetchInBatches(locks, memory);
     const coordinatorLock = locks.get(coordinator);
     const others = [...locks].filter(([groupId]) => groupId !== coordinator);
     if (others.length === 1 && coordinatorLock !== undefined)
@@ -141,14 +140,12 @@ export class OptimisticRead {
 
   private async readDeclaredKeys(groupId: number, lock: KeyLockSet): Promise<void> {
     const keys = [...lock.keys()].map(fromKeyName);
-    const slices = chunk(keys, KEYS_PER_REQUEST_MAX).map(async (slice) => {
-      const rows = await this.readKeys(groupId, slice);
-      slice.forEach((key, at) => {
-        const row = rows[at];
-        this.tables.cacheRecord(groupId, key, row?.kind === 'bulk' ? row.bytes : undefined);
-      });
+    if (keys.length === 0) return;
+    const rows = await this.readKeys(groupId, keys);
+    keys.forEach((key, at) => {
+      const row = rows[at];
+      this.tables.cacheRecord(groupId, key, row?.kind === 'bulk' ? row.bytes : undefined);
     });
-    await Promise.all(slices);
   }
 
   private async readKeys(groupId: number, keys: readonly Buffer[]): Promise<readonly Reply[]> {

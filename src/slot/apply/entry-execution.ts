@@ -538,12 +538,16 @@ export function keysOfEntry<R>(
   const overwrittenKeys: Buffer[] = [];
   for (const body of entry.bodies) {
     if (body.kind === 'step')
-      pushAll(body.command.kind === 'evict' ? overwrittenKeys : keys, keysOfBody(body, stateMachine));
+      pushAll(ignoresValues(body.command) ? overwrittenKeys : keys, keysOfBody(body, stateMachine));
     else
       for (const argv of body.commands)
         pushAll(stateMachine.isBlind?.(argv) ? overwrittenKeys : keys, stateMachine.keys(argv));
   }
   return { keys, overwrittenKeys };
+}
+
+function ignoresValues(command: InternalCommand): boolean {
+  return command.kind === 'evict' || (command.kind === 'lock' && command.omitsRecords === true);
 }
 
 function expiringRecord({ name }: ExpiryEntry): PageNeed {

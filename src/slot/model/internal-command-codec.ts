@@ -225,10 +225,11 @@ const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new
   } satisfies Record<string, (input: ArgReader) => InternalCommand>),
 );
 
-const LOCK_OPTIONS = /^([01])(?::(\d+))?$/;
+/** `waits`, the number of shared keys, and `n` for `omitsRecords` (feature level 8 and later). */
+const LOCK_OPTIONS = /^([01])(?::(\d+))?(n)?$/;
 
-function encodeLockOptions({ shared, waits }: LockCommand): string {
-  return `${waits ? 1 : 0}${shared.length > 0 ? `:${shared.length}` : ''}`;
+function encodeLockOptions({ shared, waits, omitsRecords }: LockCommand): string {
+  return `${waits ? 1 : 0}${shared.length > 0 ? `:${shared.length}` : ''}${omitsRecords ? 'n' : ''}`;
 }
 
 function decodeLockCommand(input: ArgReader): InternalCommand {
@@ -241,6 +242,7 @@ function decodeLockCommand(input: ArgReader): InternalCommand {
   return {
     ...{ kind: 'lock', txnId, waits: options[1] === '1' },
     ...{ exclusive: keys.slice(0, exclusive), shared: keys.slice(exclusive) },
+    ...(options[3] !== undefined && { omitsRecords: true }),
   };
 }
 

@@ -86,6 +86,8 @@ export interface LockCommand {
    * conflict.
    */
   readonly waits: boolean;
+  /** Set if the transaction has too many keys to receive all their records at once. */
+  readonly omitsRecords?: true;
 }
 
 /**

@@ -91,11 +91,16 @@ function readRow(deps: ReadHandleDeps, name: Buffer): Buffer | undefined {
   return record && encodeRecord(toCompactRecord(record));
 }
 
-export function encodeWriteSet({ records, generations, dropsIndexes }: WriteSet): Buffer {
+/** Gives up and returns undefined once the values exceed `bytesMax`. */
+export function encodeWriteSet(
+  { records, generations, dropsIndexes }: WriteSet,
+  bytesMax: number,
+): Buffer | undefined {
   const out = new ByteWriter().varint(records.size);
   for (const [name, record] of records) {
     out.latin1(name).u8(record === undefined ? 0 : 1);
     if (record !== undefined) out.bytes(encodeRecord(toCompactRecord(record)));
+    if (out.length > bytesMax) return undefined;
   }
   out.varint(generations.length);
   for (const { generation, newFrom, pages } of generations) {
@@ -105,6 +110,7 @@ export function encodeWriteSet({ records, generations, dropsIndexes }: WriteSet)
     for (const [page, content] of pages) {
       out.varint(page).u8(content === undefined ? 0 : 1);
       if (content !== undefined) out.bytes(encodePage(content));
+      if (out.length > bytesMax) return undefined;
     }
   }
   if (dropsIndexes) out.u8(1);
