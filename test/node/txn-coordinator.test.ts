@@ -13,8 +13,9 @@ import { TxnCoordinator } from '../../src/node/txn/coordinator.js';
 import { DistTxnQueue, type QueuedDistTxn } from '../../src/node/txn/dist-txn-queue.js';
 import { OptimisticRead } from '../../src/node/txn/optimistic-read.js';
 import { OrphanLocks } from '../../src/node/txn/orphan-locks.js';
+import { RecordMemory } from '../../src/node/txn/record-memory.js';
 import { array, bulk, NULL, OK } from '../../src/resp/reply.js';
-import { MemoryAccount, Reservation } from '../../src/runtime/memory/account.js';
+import { MemoryAccount } from '../../src/runtime/memory/account.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { keysOfInternalCommand, writeSetKeyCount } from '../../src/slot/model/internal-commands.js';
 import type { LockMode } from '../../src/slot/model/lock-table.js';
@@ -40,7 +41,7 @@ test('a read-only transaction is rejected if a new coordinator leader may have r
   const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   const outcomeOf = (coordinatorOutcome: RouteOutcome): Promise<unknown> =>
     new TxnCoordinator({
-      memory: new Reservation(new MemoryAccount('transactions')),
+      memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
       proposalBytesMax: 1 << 20,
       ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
       accessHistories: { of: () => undefined },
@@ -72,7 +73,7 @@ test('an optimistic read of two slots reads the coordinator, then the other slot
   });
   const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   const result = await new OptimisticRead({
-    memory: new Reservation(new MemoryAccount('transactions')),
+    memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
     accessHistories: { of: () => undefined },
     ...{
       env,
@@ -112,7 +113,7 @@ test('a key whose slot differs from the declared locks is locked and written in 
   const merged = table(0, 'default', 1);
   const changed: [groupId: number, keys: number][] = [];
   const outcome = await new TxnCoordinator({
-    memory: new Reservation(new MemoryAccount('transactions')),
+    memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
     proposalBytesMax: 1 << 20,
     ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
     accessHistories: { of: () => undefined },

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
 import { type Pipeline, withPipeline } from '../search/client.js';
+import { withScriptedFailover } from './scripted-failover.js';
 
 const VALUE_BYTES = 600;
 const KEYS = Array.from({ length: 1500 }, (_, at) => `key${at}`);
@@ -13,7 +14,7 @@ async function exec(send: Pipeline, lines: readonly string[]): Promise<unknown> 
 
 test('a cross-slot transaction fails without effect if the values of its keys do not fit in memory', () =>
   withPipeline(3, async (send, sim) => {
-    const account = sim.machines[0]!.proc!.memory.transactions;
+    const account = sim.machines[0]!.proc!.memory.transactionValues;
     const forAll = (command: string) =>
       exec(
         send,
@@ -22,16 +23,40 @@ test('a cross-slot transaction fails without effect if the values of its keys do
     const all = (reply: number) => KEYS.map(() => reply);
     await forAll(`SET $ ${'x'.repeat(VALUE_BYTES)}`);
     account.limitBytes = 2.5 * VALUE_BYTES * KEYS.length;
+    account.parent!.limitBytes = account.limitBytes;
     for (const command of ['STRLEN $', 'APPEND $ y', 'DEL $'])
-      assert.match(String(await forAll(command)), /OOM not enough memory on the node for transactions/);
+      assert.match(String(await forAll(command)), /OOM not enough memory on the node for transaction-values/);
     assert.equal(account.usedBytes, 0);
 
-    account.limitBytes = Number.POSITIVE_INFINITY;
+    // A transaction that is alone may exceed the limit of its own account.
+    account.parent!.limitBytes = Number.POSITIVE_INFINITY;
     assert.match(String(await forAll('SETRANGE $ 2000 y')), /larger than proposal-bytes-max/);
     assert.deepEqual(await forAll('STRLEN $'), all(VALUE_BYTES));
     assert.deepEqual(await forAll('APPEND $ y'), all(VALUE_BYTES + 1));
     assert.deepEqual(await forAll('PEXPIRE $ 1'), all(1));
     assert.deepEqual(await forAll('INCR $'), all(1));
+    assert.equal(account.usedBytes, 0);
+  }));
+
+test('concurrent cross-slot transactions take turns if only one fits in memory', () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.lead(1);
+    const account = cluster.sim.machines[0]!.proc!.memory.transactionValues;
+    const [keyCount, valueBytes] = [130, 4000];
+    const clients = [0, 1, 2].map((at) => ({
+      ...cluster.connect(),
+      keys: KEYS.slice(at * keyCount, (at + 1) * keyCount),
+    }));
+    for (const { run, keys } of clients)
+      await run(...keys.map((key) => `SETRANGE ${key} ${valueBytes - 1} x`));
+    account.limitBytes = 4 * keyCount * valueBytes;
+    for (const { send, keys } of clients) send('MULTI', ...keys.map((key) => `STRLEN ${key}`), 'EXEC');
+    for (const { replies, keys } of clients)
+      assert.deepEqual(
+        (await replies()).at(-1),
+        keys.map(() => valueBytes),
+      );
+    assert.ok(account.peakBytes > account.limitBytes / 2 && account.peakBytes <= account.limitBytes);
     assert.equal(account.usedBytes, 0);
   }));
 

@@ -34,7 +34,8 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
   memory.replies.limitBytes = heapBytes / 4;
   memory.scripts.limitBytes = Math.min(memory.scripts.limitBytes, totalBytes / 4);
   for (const account of [memory.repliesToPeers, memory.repliesFromPeers]) account.limitBytes = totalBytes / 4;
-  for (const account of [memory.queries, memory.transactions]) account.limitBytes = heapBytes / 2;
+  for (const account of [memory.queries, memory.transactions, memory.transactionValues])
+    account.limitBytes = heapBytes / 2;
   for (const account of [memory.input, memory.cursors, memory.peerRequests])
     account.limitBytes = heapBytes / 6;
   // An account never undercuts its setting. If the operator has raised the setting, only the setting applies.

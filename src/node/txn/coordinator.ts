@@ -19,7 +19,7 @@
 import { LOCK_WITHOUT_RECORDS_LEVEL, READ_VALIDATION_LEVEL } from '../../cluster/features.js';
 import { error, type Reply } from '../../resp/reply.js';
 import { type Env, pause } from '../../runtime/env.js';
-import { OutOfMemory, type Reservation } from '../../runtime/memory/account.js';
+import { OutOfMemory } from '../../runtime/memory/account.js';
 import type {
   CommitCommand,
   InternalCommand,
@@ -30,6 +30,7 @@ import { internalBatch, type RequestBody } from '../../slot/model/request-body.j
 import type { StateMachine } from '../../slot/model/state-machine.js';
 import type { Notice } from '../../slot/model/txn.js';
 import type { Outcome } from '../../slot/requests/request.js';
+import { firstWatchedExpiryMs } from '../../slot/requests/watch-check.js';
 import { invariant } from '../../util/assert.js';
 import {
   type DistTxn,
@@ -44,11 +45,11 @@ import { CommandExecutor, type CommandExecutorDeps, type ExecutionResult } from 
 import {
   DistTxnTables,
   type DistTxnTablesDeps,
-  hasManyKeys,
   ReadLimitExceeded,
   type TableTxns,
 } from './dist-txn-tables.js';
 import { type Failure, LockSet } from './lock-set.js';
+import { MemoryContended, type RecordMemory } from './record-memory.js';
 import { LocksRequired, RowsUnavailable } from './remote-rows-engine.js';
 import { SlotsChanged, WholeSlotReader } from './whole-slot-reader.js';
 
@@ -66,8 +67,8 @@ export interface TxnCoordinatorDeps {
   readonly locks: LocksByGroup;
   /** The deadline, on the monotonic clock. */
   readonly deadlineMs: number;
-  /** Holds the records of a transaction with many keys. The caller releases it. */
-  readonly memory: Reservation;
+  /** The caller releases it. */
+  readonly memory: RecordMemory;
   readonly proposalBytesMax: number;
   /** Returns the current time on the coordinator slot's clock, which the commands use for key expiry. */
   nowMs(): number;
@@ -109,6 +110,7 @@ const ATTEMPTS_BEFORE_DEADLINE = 8;
 const ATTEMPTS_BEFORE_WRITE_HOLD = 2;
 /** Delay before an attempt is repeated because a slot has changed. */
 const RETRY_DELAY_MS = 5;
+const MEMORY_RETRY_DELAY_MS = 100;
 const ATTEMPTS_PER_RELEASE = 6;
 const KEYS_KEEP_CHANGING = error('TRYAGAIN the keys accessed by the command keep changing');
 const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB read limit');
@@ -160,6 +162,10 @@ export class TxnCoordinator {
       this.holdsWrites = attempt > ATTEMPTS_BEFORE_WRITE_HOLD;
       const result = await this.executeCommands().catch(outcomeOfFailure);
       if (this.staleRouteFailure !== undefined) return this.releaseAndReturn(this.staleRouteFailure);
+      if (result instanceof MemoryContended) {
+        failure = await this.waitForMemory(attempt);
+        continue;
+      }
       if (result !== undefined && 'kind' in result) return this.releaseAndReturn(result);
       const additionalLocks = this.findMissingLocks(result);
       const hasAllLocks = result !== undefined && additionalLocks.size === 0;
@@ -188,11 +194,19 @@ export class TxnCoordinator {
     return this.lockAll();
   }
 
+  private async waitForMemory(attempt: number): Promise<Failure | undefined> {
+    const { env, deadlineMs } = this.deps;
+    if (env.monotonicMs() > deadlineMs) return TIMED_OUT;
+    this.locks.releaseAll();
+    this.tables.clearCache();
+    await pause(env, MEMORY_RETRY_DELAY_MS * (1 + env.random.below(2 * attempt)));
+    return this.lockAll();
+  }
+
   private lockAll(): Promise<Failure | undefined> {
     this.tables.clearCache();
-    this.deps.memory.release();
-    this.fetchesInBatches =
-      this.deps.topology.featureLevel >= LOCK_WITHOUT_RECORDS_LEVEL && hasManyKeys(this.requiredLocks);
+    const fitsAtOnce = this.deps.memory.acquire(this.requiredLocks);
+    this.fetchesInBatches = this.deps.topology.featureLevel >= LOCK_WITHOUT_RECORDS_LEVEL && !fitsAtOnce;
     this.timeAndSeed = undefined;
     return this.locks.acquireAll(this.requiredLocks);
   }
@@ -222,6 +236,9 @@ export class TxnCoordinator {
     const { env, stateMachine, coordinator, keyspaceEventsEnabled, readInternal, distTxn } = deps;
     if (this.fetchesInBatches) await tables.fetchInBatches(this.requiredLocks, deps.memory);
     this.timeAndSeed ??= { nowMs: deps.nowMs(), seed: env.random.u32() };
+    // The slots checked the watched keys when they locked them, but a locked key can still expire.
+    if (this.timeAndSeed.nowMs >= firstWatchedExpiryMs(distTxn.watched))
+      return { kind: 'rejected', reason: 'watchConflict' };
     this.wholeSlotReader = createWholeSlotReader(
       deps.id,
       deps,
@@ -317,7 +334,8 @@ const TIMED_OUT = { kind: 'rejected', reason: 'timeout' } as const;
 const EMPTY_WRITE_SET = Buffer.alloc(0);
 
 /** Returns undefined if the commands must run again, because keys must be locked first or a slot has changed. */
-function outcomeOfFailure(failure: unknown): Outcome<Reply> | undefined {
+function outcomeOfFailure(failure: unknown): Outcome<Reply> | MemoryContended | undefined {
+  if (failure instanceof MemoryContended) return failure;
   if (failure instanceof LocksRequired || failure instanceof SlotsChanged) return undefined;
   if (failure instanceof ReadLimitExceeded) return singleReply(READ_LIMIT_EXCEEDED);
   if (failure instanceof OutOfMemory) return singleReply(error(failure.message));

@@ -16,7 +16,6 @@ import { isRead, lookupCommand } from '../../commands/core/command-table.js';
 import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import { type Env, every, type Timer } from '../../runtime/env.js';
-import { Reservation } from '../../runtime/memory/account.js';
 import { type CommitCommand, coversWholeSlot } from '../../slot/model/internal-commands.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { PrecomputedReplies, WriteId } from '../../slot/model/receipts.js';
@@ -44,6 +43,7 @@ import { publishNotices, TxnCoordinator, type TxnCoordinatorDeps, toRejection } 
 import { DistTxnQueue, type QueuedDistTxn } from './dist-txn-queue.js';
 import { OptimisticRead } from './optimistic-read.js';
 import { OrphanLocks, SWEEP_INTERVAL_MS } from './orphan-locks.js';
+import { RecordMemory, type RecordTotals } from './record-memory.js';
 import { checkSpace } from './space-check.js';
 import { formatTxnId, isGroupOfTxnGone, spansTables } from './txn-id.js';
 
@@ -107,6 +107,7 @@ export class DistTxnManager implements DistTxnDriver {
   private readonly readOnlyFastPath = new ReadOnlyFastPath();
   /** The SCAN cursors that span slots. No group has the id 0, so a SCAN outside a transaction starts over at one. */
   private readonly cursors = new ScanCursors(0);
+  private readonly recordTotals: RecordTotals = { keys: 0 };
   private readonly resolver: CommitResolver;
   private readonly orphans: OrphanLocks;
   private timer: Timer | undefined;
@@ -391,7 +392,7 @@ export class DistTxnManager implements DistTxnDriver {
     return {
       ...{ sender, env, stateMachine: node.view.costs.instrument(stateMachine) },
       ...{ id, coordinator, topology, distTxn, locks, deadlineMs },
-      memory: new Reservation(env.memory.transactions),
+      memory: new RecordMemory(env.memory.transactionValues, this.recordTotals),
       proposalBytesMax: slot.settings.raft.proposalBytesMax,
       nowMs: () => slot.clock.nowMs(),
       readInternal: (name) => slot.state.internal.get(name),

@@ -13,7 +13,6 @@
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Reservation } from '../../runtime/memory/account.js';
 import { positionOfRow } from '../../slot/engine/range-mapped-engine.js';
 import { fromKeyName, keyInState, rowName } from '../../slot/model/key-encoding.js';
 import { groupIdAt, groupIdOfKey, isByRange } from '../../slot/model/table-layout.js';
@@ -25,26 +24,16 @@ import { SlotState } from '../../slot/state/slot-state.js';
 import { encodeWriteSet, type GenerationChanges, type WriteSet } from '../../slot/state/write-set.js';
 import { invariant } from '../../util/assert.js';
 import { groupBy } from '../../util/group-by.js';
-import { sumOf } from '../../util/lists.js';
 import type { GroupKey, LocksByGroup } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { chunk } from './chunk.js';
+import type { RecordMemory } from './record-memory.js';
 import { type RemoteRowsDeps, RemoteRowsEngine, RowsUnavailable } from './remote-rows-engine.js';
 import { TableTxn, type TableTxnDeps } from './table-txn.js';
 
 /** Limit on the bytes that one transaction fetches from slots. */
 export const FETCHED_BYTES_MAX = 67_108_864;
 const READ_AHEAD_BATCH_PAGES = 64;
-/** A record has up to about 64 KiB, and its size is known only when it arrives. */
-const RECORDS_IN_FLIGHT_MAX = 1024;
-/** A record is held in its encoded form, in its decoded form, and possibly in a changed version. */
-const COPIES_PER_RECORD = 3;
-
-/** Returns true if the records of these keys must be read with `fetchInBatches`. */
-export function hasManyKeys(locks: LocksByGroup): boolean {
-  return sumOf([...locks.values()], ({ size }) => size) > RECORDS_IN_FLIGHT_MAX;
-}
-
 /** Thrown when the transaction has fetched more than `FETCHED_BYTES_MAX`. */
 export class ReadLimitExceeded extends Error {
   override readonly name = 'ReadLimitExceeded';
@@ -101,18 +90,18 @@ export class DistTxnTables {
 
   /**
    * Caches the records of the keys. They do not count toward the read limit, but are charged to `memory`, which throws
-   * `OutOfMemory` if they do not fit. After a failure, the transaction must end.
+   * if they do not fit. After a failure, the transaction must end or call `clearCache`.
    */
-  async fetchInBatches(locks: LocksByGroup, memory: Reservation): Promise<void> {
+  async fetchInBatches(locks: LocksByGroup, memory: RecordMemory): Promise<void> {
     this.isFetchingBatches = true;
     for (const [table, groups] of groupBy([...locks], ([groupId]) => this.tableOfGroup(groupId))) {
       if (table === undefined) continue;
       const names = groups.flatMap(([, lock]) => [...lock.keys()]);
       const rowOf = (name: string): Buffer => keyInState(0, rowName(fromKeyName(name), isByRange(table)));
-      for (const batch of chunk(names, RECORDS_IN_FLIGHT_MAX)) {
+      for (const batch of chunk(names, memory.shareKeys)) {
         this.batchBytes = 0;
         await this.getEngine(table.tableId).getMany(batch.map(rowOf));
-        memory.grow(COPIES_PER_RECORD * this.batchBytes);
+        memory.charge(this.batchBytes);
       }
     }
     this.isFetchingBatches = false;
@@ -123,6 +112,7 @@ export class DistTxnTables {
     for (const engine of this.engines.values()) engine.clearCache();
     this.fetchedBytes = 0;
     this.bytesAhead = 0;
+    this.isFetchingBatches = false;
   }
 
   /** Fetches pages that no command has asked for. They have their own limit, so that they fail no transaction. */

@@ -18,6 +18,7 @@ import {
 import { fromKeyName } from '../../slot/model/key-encoding.js';
 import type { KeyLockSet, LockMode } from '../../slot/model/lock-table.js';
 import { internalBatch, type RequestBody } from '../../slot/model/request-body.js';
+import { firstWatchedExpiryMs } from '../../slot/requests/watch-check.js';
 import { mergeLocks } from '../../slot/txn/key-locks.js';
 import { invariant } from '../../util/assert.js';
 import type { LocksByGroup, Watched } from '../routing/dist-txn.js';
@@ -115,10 +116,12 @@ export class LockSet {
     const watched = this.deps.watched.filter((item) => item.groupId === groupId);
     const keysIn = (mode: LockMode): readonly Buffer[] =>
       [...lock].flatMap(([name, keyMode]) => (keyMode === mode ? [fromKeyName(name)] : []));
+    // A later fetch could miss a watched key that has expired on this slot's clock, but not yet on the coordinator's.
+    const omitsRecords = this.deps.omitsRecords() && !Number.isFinite(firstWatchedExpiryMs(watched));
     const command: LockCommand = {
       ...{ kind: 'lock', txnId: this.txnId, waits },
       ...{ exclusive: keysIn('exclusive'), shared: keysIn('shared') },
-      ...(this.deps.omitsRecords() && { omitsRecords: true }),
+      ...(omitsRecords && { omitsRecords }),
     };
     const body: RequestBody = { ...internalBatch(command), ...(watched.length > 0 && { watched }) };
     const hadLocks = this.lockedGroups.has(groupId);
@@ -129,7 +132,7 @@ export class LockSet {
     // The slot is being restored (`bulk-load/fence.ts`), or has just found one of the keys corrupt.
     if (outcome.replies[0]!.kind === 'error') return { kind: 'rejected', reason: 'timeout' };
     const rows = arrayItems(outcome.replies[0]!);
-    if (!command.omitsRecords)
+    if (!omitsRecords)
       keysOfInternalCommand(command).forEach((key, i) => {
         const row = rows[i];
         this.deps.onRecord(groupId, key, row?.kind === 'bulk' ? row.bytes : undefined);

@@ -19,7 +19,8 @@ import type { LocksByGroup } from '../routing/dist-txn.js';
 import type { RouteOutcome } from '../routing/route.js';
 import { CommandExecutor, type ExecutionResult } from './command-executor.js';
 import { createWholeSlotReader, hasMessages, type TxnCoordinatorDeps } from './coordinator.js';
-import { DistTxnTables, hasManyKeys, ReadLimitExceeded } from './dist-txn-tables.js';
+import { DistTxnTables, ReadLimitExceeded } from './dist-txn-tables.js';
+import { MemoryContended } from './record-memory.js';
 import { SlotsChanged } from './whole-slot-reader.js';
 
 export type OptimisticReadDeps = Pick<
@@ -118,7 +119,8 @@ export class OptimisticRead {
     } catch (error) {
       if (error instanceof ReadAborted) return error.outcome;
       if (error instanceof SlotsChanged) return 'changed';
-      if (error instanceof ReadLimitExceeded || error instanceof OutOfMemory) return 'writes';
+      if ([ReadLimitExceeded, OutOfMemory, MemoryContended].some((limit) => error instanceof limit))
+        return 'writes';
       throw error;
     }
   }
@@ -129,7 +131,7 @@ export class OptimisticRead {
    */
   private async readAllDeclaredKeys(locks: LocksByGroup): Promise<void> {
     const { coordinator, memory } = this.deps;
-    if (hasManyKeys(locks)) return this.tables.fetchInBatches(locks, memory);
+    if (!memory.acquire(locks)) return this.tables.fetchInBatches(locks, memory);
     const coordinatorLock = locks.get(coordinator);
     const others = [...locks].filter(([groupId]) => groupId !== coordinator);
     if (others.length === 1 && coordinatorLock !== undefined)

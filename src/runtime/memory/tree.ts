@@ -42,6 +42,7 @@ export class MemoryTree {
   readonly replies = new MemoryAccount('replies', this.clients);
   readonly subscribers = new MemoryAccount('subscribers', this.clients);
   readonly transactions = new MemoryAccount('transactions', this.clients);
+  readonly transactionValues = new MemoryAccount('transaction-values', this.clients);
   readonly tracking = new MemoryAccount('tracking', this.clients);
   readonly queries = new MemoryAccount('queries', this.clients);
   readonly cursors = new MemoryAccount('cursors', this.clients);

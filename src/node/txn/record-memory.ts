@@ -1,0 +1,69 @@
+/**
+ * Limits the memory for the records that the cross-slot transactions of a node hold. A record has up to about 64 KiB, but
+ * its size is known only when it arrives. The transactions therefore share a quota of keys that they may fetch at once.
+ * One whose share covers all its keys is not charged. Any other fetches them in batches, and is charged for their size.
+ */
+import { type MemoryAccount, OutOfMemory, Reservation } from '../../runtime/memory/account.js';
+import { sumOf } from '../../util/lists.js';
+import type { LocksByGroup } from '../routing/dist-txn.js';
+
+/** A record is held in its encoded form, in its decoded form, and possibly in a changed version. */
+const COPIES_PER_RECORD = 3;
+const BYTES_PER_KEY_MAX = COPIES_PER_RECORD * 65_536;
+/** A transaction gets the minimum even if the quota is used up, so it never waits for another while it holds locks. */
+const SHARE_KEYS = { min: 64, max: 1024 };
+
+/** The sum of the shares of a node's transactions. */
+export interface RecordTotals {
+  keys: number;
+}
+
+/** The records may fit once other transactions have ended. */
+export class MemoryContended extends Error {
+  override readonly name = 'MemoryContended';
+}
+
+/** The part of one transaction. */
+export class RecordMemory {
+  /** The number of keys that the transaction may fetch at once. */
+  shareKeys = 0;
+  private readonly reservation: Reservation;
+
+  constructor(
+    private readonly account: MemoryAccount,
+    private readonly totals: RecordTotals,
+  ) {
+    this.reservation = new Reservation(account);
+  }
+
+  /** Starts over with a new share. Returns true if it covers all the keys. */
+  acquire(locks: LocksByGroup): boolean {
+    this.release();
+    const keys = sumOf([...locks.values()], ({ size }) => size);
+    const available = Math.floor(this.account.limitBytes / BYTES_PER_KEY_MAX) - this.totals.keys;
+    this.shareKeys = Math.min(keys, SHARE_KEYS.max, Math.max(SHARE_KEYS.min, available));
+    this.totals.keys += this.shareKeys;
+    return this.shareKeys === keys;
+  }
+
+  /** Throws `MemoryContended` or `OutOfMemory`. A transaction that is alone may use what the parent account has left. */
+  charge(recordBytes: number): void {
+    const { account, reservation } = this;
+    const bytes = COPIES_PER_RECORD * recordBytes;
+    if (bytes > 0 && !account.hasRoom(bytes)) {
+      if (account.usedBytes > reservation.bytes) {
+        // Releasing at once lets another transaction of the same event loop iteration go on.
+        this.release();
+        throw new MemoryContended();
+      }
+      if (!account.parent?.hasRoom(bytes)) throw new OutOfMemory(account.reject());
+    }
+    reservation.resize(reservation.bytes + bytes);
+  }
+
+  release(): void {
+    this.totals.keys -= this.shareKeys;
+    this.shareKeys = 0;
+    this.reservation.release();
+  }
+}
