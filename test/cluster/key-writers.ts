@@ -23,11 +23,11 @@ interface Expected {
 
 const TIMEOUT_MS = 15_000;
 const RECONNECT_MS = 50;
-/** Pause between a writer's commands, to limit CPU use. */
-const PAUSE_MS = 2;
 const REPLY_MS_MAX = 60_000;
 
 export class KeyWriters {
+  /** Pause between a writer's commands, to limit CPU use. */
+  pauseMs = 2;
   /** Number of acknowledged commands. */
   acknowledged = 0;
   /** Number of occurrences of each error. */
@@ -42,6 +42,7 @@ export class KeyWriters {
   /** Starts one writer for each combination of model and address. */
   constructor(addresses: readonly Address[]) {
     const deps: WriterDeps = {
+      pauseMs: () => this.pauseMs,
       isPaused: () => this.paused,
       isStopped: () => this.stopped,
       acknowledge: () => void this.acknowledged++,
@@ -97,6 +98,7 @@ export class KeyWriters {
 }
 
 interface WriterDeps {
+  pauseMs(): number;
   isPaused(): boolean;
   isStopped(): boolean;
   acknowledge(): void;
@@ -134,7 +136,7 @@ class Writer {
     while (!this.deps.isStopped()) {
       if (this.deps.isPaused()) await sleep(5);
       else await this.runNextCommand();
-      await sleep(PAUSE_MS);
+      await sleep(this.deps.pauseMs());
     }
     this.client?.close();
   }

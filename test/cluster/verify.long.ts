@@ -1,5 +1,5 @@
 /**
- * A row that is changed in one replica's LevelDB, with a valid checksum, is found and repaired while clients
+ * A row that is changed in one replica's engine, with a valid checksum, is found and repaired while clients
  * work without an error.
  */
 import assert from 'node:assert/strict';
@@ -9,11 +9,16 @@ import { after, before, test } from 'node:test';
 import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
 import { keyHashesOf, recordKey } from '../../src/slot/model/key-encoding.js';
 import { encodeRecord } from '../../src/slot/state/record-codec.js';
+import { ROW_LAYOUT } from '../../src/slot/state/row-layout.js';
 import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
+import { nodeFiles } from '../../src/storage/node-files.js';
+import { VALUE_LOG_SETTINGS } from '../../src/storage/values/options.js';
+import { openValueLogEngine } from '../../src/storage/values/value-log-engine.js';
 import { callOnce } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
+import { immediateEnv } from '../storage/values/harness.js';
 import { KeyWriters } from './key-writers.js';
 
 const NODES = [1, 2, 3];
@@ -21,7 +26,9 @@ const WAIT_MS_MAX = 180_000;
 const POLL_MS = 1000;
 const KEYS = 3000;
 const VICTIM = 'key:1234';
-const CORRECT_VALUE = 'right'.repeat(20);
+// Both values are in the value log and have the same length, so only their contents tell them apart.
+const CORRECT_VALUE = 'right'.padEnd(VALUE_LOG_SETTINGS.valueBytesMin, '.');
+const WRONG_VALUE = 'wrong'.padEnd(CORRECT_VALUE.length, '.');
 
 let cluster: TalusCluster;
 
@@ -58,23 +65,30 @@ async function sumOf(metric: string): Promise<number> {
 async function corrupt(node: number): Promise<void> {
   const name = `node-${node}`;
   await cluster.kill(name, 'SIGTERM');
-  const engine = withChecksums(await openLevelEngine(join(cluster.dataDir, name, 'engine')));
+  const root = join(cluster.dataDir, name);
+  const engine = await openValueLogEngine(withChecksums(await openLevelEngine(join(root, 'engine'))), {
+    env: immediateEnv,
+    files: nodeFiles(root),
+    settings: VALUE_LOG_SETTINGS,
+    layout: ROW_LAYOUT,
+    mayCreate: () => true,
+  });
   const [stored] = (await readStoredStates(engine)).byReplica.values();
   const key = recordKey(stored!.stateId, keyHashesOf(Buffer.from(VICTIM)), Buffer.from(VICTIM));
   assert.deepEqual(await engine.get(key), encodeRecord(CORRECT_VALUE));
-  await engine.write([{ kind: 'put', key, value: encodeRecord('wrong') }], { sync: true });
+  await engine.write([{ kind: 'put', key, value: encodeRecord(WRONG_VALUE) }], { sync: true });
   await engine.close();
   cluster.startAgain(name);
-  await until('the start', async () => (await valueOn(node)) === 'wrong');
+  await until('the start', async () => (await valueOn(node)) === WRONG_VALUE);
   await until('node 1 to lead', async () => (await cluster.metric(1, 'talus_slots_led')) === 1);
 }
 
-async function withWriters(work: () => Promise<void>): Promise<void> {
+async function withWriters(work: (writers: KeyWriters) => Promise<void>): Promise<void> {
   await call(1, ['EVAL', "for _, k in ipairs(redis.call('keys', 'w*')) do redis.call('del', k) end", '0']);
   const writers = new KeyWriters(cluster.addresses);
   try {
     await writers.progress(100, WAIT_MS_MAX);
-    await work();
+    await work(writers);
     await writers.progress(100, WAIT_MS_MAX);
   } finally {
     await writers.stop();
@@ -113,13 +127,15 @@ test('verify finds a changed row on a follower, and status shows it until the re
 
 test('the background check finds a changed row on the leader, which transfers leadership and is rebuilt', async () => {
   await corrupt(1);
-  await withWriters(async () => {
+  await withWriters(async (writers) => {
     for (const node of NODES) await call(node, ['CONFIG', 'SET', 'verify-bytes-per-second', '1mb']);
     await until('the mismatch', async () => (await cluster.metric(1, 'talus_verify_mismatches_total')) === 1);
     await until(
       'the repair',
       async () => (await valueOn(1)) === CORRECT_VALUE && (await sumOf('talus_replicas')) === 3,
     );
+    // A background pass runs in the time that clients leave, and at full speed the writers saturate a slow machine.
+    writers.pauseMs = 500;
     await until('a clean pass', async () => !/AT RISK/.test((await cluster.talus('status')).stdout));
   });
   for (const node of NODES) assert.equal(await valueOn(node), CORRECT_VALUE);
