@@ -313,9 +313,13 @@ export class Cluster {
   }
 
   private readPid(name: string): number | undefined {
-    const file = join(this.base.dataDir, name, 'pid');
-    const pid = existsSync(file) ? Number.parseInt(readFileSync(file, 'utf8'), 10) : Number.NaN;
-    return Number.isInteger(pid) && pid > 1 ? pid : undefined;
+    try {
+      const pid = Number.parseInt(readFileSync(join(this.base.dataDir, name, 'pid'), 'utf8'), 10);
+      return pid > 1 ? pid : undefined;
+    } catch {
+      // The file is missing, or its disk has no power.
+      return undefined;
+    }
   }
 
   private logFile(name: string): string {

@@ -16,7 +16,7 @@ import { findProgram, runSync } from '../testkit/child.js';
 import { reasonMissing } from '../testkit/debian.js';
 import { temporaryDirectory } from '../testkit/directories.js';
 
-const PROGRAMS = ['mkfs.ext4', 'mount', 'umount', 'perl', 'truncate', 'sync'];
+const PROGRAMS = ['mkfs.ext4', 'losetup', 'mount', 'umount', 'perl', 'truncate', 'sync'];
 /**
  * 2 is EXT4_GOING_FLAGS_NOLOGFLUSH. One process shuts down all disks, so that they fail within a millisecond
  * of each other.
@@ -88,8 +88,18 @@ export class Disk {
     spawnSync('umount', ['-l', this.directory]);
   }
 
+  /**
+   * Always uses a new loop device. A mount namespace that was created earlier keeps the old device mounted, and
+   * `mount -o loop` would then return the file system that was shut down.
+   */
   private mount(): void {
-    runSync('mount', ['-o', 'loop', this.image, this.directory]);
+    const device = runSync('losetup', ['--find', '--show', this.image]).trim();
+    try {
+      runSync('mount', [device, this.directory]);
+    } finally {
+      // The kernel defers this until the device is unmounted.
+      runSync('losetup', ['--detach', device]);
+    }
   }
 }
 
