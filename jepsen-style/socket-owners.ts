@@ -1,5 +1,6 @@
 /** Finds the process that owns one end of a loopback TCP connection, using /proc. */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { listOpenFiles } from '../testkit/processes.js';
 
 const LOCAL = 1;
 const REMOTE = 2;
@@ -23,18 +24,9 @@ function portOf(address: string | undefined): number {
 
 function hasOpenFile(pid: number, target: string): boolean {
   try {
-    return readdirSync(`/proc/${pid}/fd`).some((name) => linkOf(`/proc/${pid}/fd/${name}`) === target);
+    return listOpenFiles(pid).includes(target);
   } catch {
     // The process has exited.
     return false;
-  }
-}
-
-/** Returns an empty string if the descriptor was closed after the directory was listed. */
-function linkOf(path: string): string {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return '';
   }
 }

@@ -4,7 +4,7 @@
  * The harness only signals processes that it started, or for which one of its processes wrote a pid file.
  * Pids are reused, so where /proc is available it first checks that the pid still belongs to such a process.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const POLL_MS = 20;
@@ -84,4 +84,16 @@ export async function waitUntil(
     await sleep(pollMs ?? Math.min(Math.max(POLL_MS, waitedMs / 20), BACKOFF_MS_MAX));
   }
   return true;
+}
+
+/** Returns what each file descriptor refers to. Throws if the process has exited. */
+export function listOpenFiles(pid: number): string[] {
+  return readdirSync(`/proc/${pid}/fd`).flatMap((descriptor) => {
+    try {
+      return readlinkSync(`/proc/${pid}/fd/${descriptor}`);
+    } catch {
+      // The descriptor was closed after the directory was listed.
+      return [];
+    }
+  });
 }

@@ -3,6 +3,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { readMemoryUsage } from '../probes/memory-monitor.js';
 import { scrapePort } from '../servers/cluster-queries.js';
+import { countDescriptors } from './descriptors.js';
 import type { Machine } from './machine.js';
 import { MIB } from './options.js';
 
@@ -14,6 +15,7 @@ export const METRICS = [
   { name: 'handles', unit: 'open files', mustBeFlat: true },
   { name: 'binlog', unit: 'MiB', mustBeFlat: true },
   { name: 'disk', unit: 'MiB', mustBeFlat: true },
+  { name: 'tables', unit: 'open files', mustBeFlat: false },
   { name: 'pool', unit: 'MiB', mustBeFlat: false },
   { name: 'evicted', unit: 'keys', mustBeFlat: false },
 ] as const;
@@ -25,7 +27,7 @@ export function measureProcess(pid: number): Usage {
   return {
     resident: totalBytes / MIB,
     anonymous: anonymousBytes / MIB,
-    handles: readdirSync(`/proc/${pid}/fd`).length,
+    ...countDescriptors(pid),
   };
 }
 

@@ -1,6 +1,6 @@
 /** Tests the point reads that go directly to LevelDB's table files, against a model and against LevelDB itself. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
@@ -18,6 +18,7 @@ import { nodeFiles } from '../../src/storage/node-files.js';
 import { sumOf } from '../../src/util/lists.js';
 import { run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
+import { listOpenFiles } from '../../testkit/processes.js';
 import { eventually } from '../../testkit/wait.js';
 import { databaseOf, putRow, rowKey, SYNCED } from './level-helpers.js';
 import { randomValue, rowNumbers } from './values/harness.js';
@@ -79,14 +80,7 @@ async function compactAll(engine: Engine): Promise<void> {
 }
 
 function hasDeletedFilesOpen(path: string): boolean {
-  return readdirSync('/proc/self/fd').some((descriptor) => {
-    try {
-      const target = readlinkSync(`/proc/self/fd/${descriptor}`);
-      return target.startsWith(path) && target.endsWith('(deleted)');
-    } catch {
-      return false;
-    }
-  });
+  return listOpenFiles(process.pid).some((file) => file.startsWith(path) && file.endsWith('(deleted)'));
 }
 
 test('sorted keys are searched like a sorted array', () => {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -16,6 +16,7 @@ import { ErrorCopies } from '../../src/storage/thread/error-copies.js';
 import { valueFilePath } from '../../src/storage/values/block.js';
 import { VALUE_LOG_SETTINGS } from '../../src/storage/values/options.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
+import { listOpenFiles } from '../../testkit/processes.js';
 import { eventually } from '../../testkit/wait.js';
 import { openThreaded } from './threaded.js';
 import { keyOf, nextTurn, randomValue, reclaim, rowNumbers, SYNCED } from './values/harness.js';
@@ -38,14 +39,7 @@ async function open(
 }
 
 function openFilesIn(directory: string): string[] {
-  const targets = readdirSync('/proc/self/fd').flatMap((descriptor) => {
-    try {
-      return readlinkSync(`/proc/self/fd/${descriptor}`);
-    } catch {
-      return [];
-    }
-  });
-  return targets.filter((target) => target.startsWith(directory));
+  return listOpenFiles(process.pid).filter((target) => target.startsWith(directory));
 }
 
 test('inline reads stay correct while the thread collects garbage and reopens the database', async (context) => {
