@@ -54,6 +54,8 @@ export class FailingCluster {
         // Otherwise the log is retained after an interrupted transfer, and the restarted node needs no
         // snapshot.
         TALUS_SNAPSHOT_LOG_BYTES_MAX: '0',
+        // Snapshots then repeat, and those of two slots could keep the third waiting indefinitely.
+        TALUS_SNAPSHOT_TRANSFERS_MAX: `${SLOTS}`,
         TALUS_CHECKPOINT_INTERVAL_MS: `${CHECKPOINT_MS}`,
         UV_THREADPOOL_SIZE: '16',
       },
