@@ -10,6 +10,6 @@ const SLOTS = 4;
 const cluster = await clusterForFile({ args: ['--slots', String(SLOTS)] });
 
 test('keys with the same expiry time disappear at once for all clients, without client errors', async (context) => {
-  const { longestGapMs, removedAfterMs } = await massExpiry(cluster, KEYS);
+  const { longestGapMs, removedAfterMs } = await massExpiry(context, cluster, KEYS);
   context.diagnostic(`removed after ${removedAfterMs} ms; longest stall of other clients ${longestGapMs} ms`);
 });

@@ -9,6 +9,6 @@ const KEYS = 1_000_000;
 const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 
 test('a million keys with the same expiry time disappear at once for all clients, without client errors', async (context) => {
-  const { longestGapMs, removedAfterMs } = await massExpiry(cluster, KEYS);
+  const { longestGapMs, removedAfterMs } = await massExpiry(context, cluster, KEYS);
   context.diagnostic(`removed after ${removedAfterMs} ms; longest stall of other clients ${longestGapMs} ms`);
 });

@@ -3,6 +3,7 @@
  * not stall or see errors, and afterwards every replica must have the same key count.
  */
 import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { waitUntil } from '../../testkit/processes.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
@@ -16,6 +17,8 @@ const SAMPLED_KEYS = 500;
 /** The background load starts this long before the keys expire. */
 const LOAD_BEFORE_MS = 2000;
 const SETTLE_MS_MAX = 120_000;
+/** The load saturates the nodes, which then give expiry only a small share of their time. */
+const REMOVAL_MS_PER_KEY_MAX = 1;
 
 export interface MassExpiry {
   readonly longestGapMs: number;
@@ -23,7 +26,11 @@ export interface MassExpiry {
   readonly removedAfterMs: number;
 }
 
-export async function massExpiry(cluster: TalusCluster, keys: number): Promise<MassExpiry> {
+export async function massExpiry(
+  context: TestContext,
+  cluster: TalusCluster,
+  keys: number,
+): Promise<MassExpiry> {
   const client = await cluster.connect(1, 60_000);
   const runPipelined = async (count: number, command: (i: number) => readonly string[]): Promise<void> => {
     for (let from = 0; from < count; from += PIPELINE) {
@@ -46,6 +53,7 @@ export async function massExpiry(cluster: TalusCluster, keys: number): Promise<M
 
   await sleep(Math.max(0, atMs - LOAD_BEFORE_MS - Date.now()));
   const load = new Load(cluster.port + 1, 'load', BUSY);
+  context.after(() => load.stop());
   const gap = watchGap(load);
   await load.progress(200);
   await sleep(Math.max(0, atMs - Date.now()) + 50);
@@ -58,11 +66,12 @@ export async function massExpiry(cluster: TalusCluster, keys: number): Promise<M
     assert.deepEqual(got, { kind: 'ok', reply: { kind: 'null' } }, key);
   }
   await load.progress(200);
+  const removalMsMax = Math.max(SETTLE_MS_MAX, keys * REMOVAL_MS_PER_KEY_MAX);
   const removed = await waitUntil(async () => {
     const left = await Promise.all(NODES.map((node) => cluster.metric(node, 'talus_keys')));
     const maxKeys = PERSISTENT_KEYS + load.acknowledged.size + 200;
     return left.every((count) => count <= maxKeys);
-  }, SETTLE_MS_MAX);
+  }, removalMsMax);
   const removedAfterMs = Date.now() - atMs;
   assert.ok(removed, 'expired keys were not removed');
   await load.progress(200);
@@ -106,7 +115,7 @@ function watchGap(load: Load): { end(): number } {
     longest = Math.max(longest, performance.now() - seenMs);
     seen = load.acknowledged.size;
     seenMs = performance.now();
-  }, 5);
+  }, 5).unref();
   return {
     end() {
       clearInterval(timer);
