@@ -14,6 +14,7 @@ import { freePorts, isHttpOk } from './ports.js';
 import { isAlive, signal, waitForExit, waitUntil } from './processes.js';
 import { processesNaming } from './programs.js';
 import { type Address, RespClient } from './resp-client.js';
+import { eventually } from './wait.js';
 
 export { TALUS };
 
@@ -233,6 +234,14 @@ export class TalusCluster {
   /** Reads one value from every node. */
   metrics(name: string): Promise<number[]> {
     return Promise.all(this.numbers.map((node) => this.metric(node, name)));
+  }
+
+  /** Waits until the nodes have deleted the rows of flushed, replaced and removed states, and of deleted keys. */
+  async waitForGarbageCollection(): Promise<void> {
+    for (const kind of ['snapshot', 'replica-gc', 'state-gc', 'page-gc'])
+      await eventually(`the end of all ${kind} jobs`, async () =>
+        (await this.metrics(`talus_jobs{kind="${kind}"}`)).every((count) => count === 0),
+      );
   }
 
   connect(node = 1, timeoutMs = 10_000): Promise<RespClient> {

@@ -37,7 +37,7 @@ const CHECKPOINT_MS = 100;
 const FLUSHED: ReadonlySet<Failpoint> = new Set(['state flip', 'garbage rows', 'garbage marker']);
 /** After this time, a flush has either triggered the failpoint or reached the node through a snapshot. */
 const FLUSHED_MS = 3000;
-/** Long enough for several checkpoints and the garbage collection that follows them. */
+/** Long enough for several checkpoints, after which garbage collection starts. */
 const IDLE_MS = 3000;
 
 export class FailingCluster {
@@ -108,6 +108,7 @@ export class FailingCluster {
     let keys = 0;
     for (const address of cluster.addresses) keys = await this.writers!.assertAllThere(address);
     await sleep(IDLE_MS);
+    await cluster.waitForGarbageCollection();
     assert.deepEqual(await cluster.halt(), []);
     const copies = new Map<string, number>();
     for (const name of cluster.names.filter((one) => one.startsWith('node'))) {

@@ -57,6 +57,7 @@ export class ResizedCluster extends BalancedCluster {
    */
   async assertDisks(replicas: number): Promise<void> {
     const held = await this.replicas();
+    await this.cluster.waitForGarbageCollection();
     assert.deepEqual(await this.cluster.halt(), []);
     const copies = new Map<string, number>();
     for (const node of NODES) {
