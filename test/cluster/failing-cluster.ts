@@ -37,25 +37,30 @@ const CHECKPOINT_MS = 100;
 const FLUSHED: ReadonlySet<Failpoint> = new Set(['state flip', 'garbage rows', 'garbage marker']);
 /** After this time, a flush has either triggered the failpoint or reached the node through a snapshot. */
 const FLUSHED_MS = 3000;
+/** Failpoints in a background job that gets almost no time on a saturated node. */
+const PACED: ReadonlySet<Failpoint> = new Set(['reclaim pages', 'reclaim rows']);
+const BURST_MS = 4000;
+const LIGHT_PAUSE_MS = 1000;
 /** Long enough for several checkpoints, after which garbage collection starts. */
 const IDLE_MS = 3000;
+/**
+ * By default, the log is retained after an interrupted transfer, and the restarted node needs no snapshot. Without
+ * that log, a slow node gets one snapshot after another, so all slots must be able to receive them at once.
+ */
+const REPEATED_SNAPSHOTS = { TALUS_SNAPSHOT_LOG_BYTES_MAX: '0', TALUS_SNAPSHOT_TRANSFERS_MAX: `${SLOTS}` };
 
 export class FailingCluster {
   private node: Child | undefined;
   private readonly admin: AdminClient;
   private writers: KeyWriters | undefined;
 
-  static async start(nodes: number): Promise<FailingCluster> {
+  static async start(nodes: number, traps: readonly Trap[]): Promise<FailingCluster> {
     const cluster = await TalusCluster.start({
       nodes,
       args: ['--slots', `${SLOTS}`],
       environment: {
         TALUS_LOG_TAIL_BYTES: '1024',
-        // Otherwise the log is retained after an interrupted transfer, and the restarted node needs no
-        // snapshot.
-        TALUS_SNAPSHOT_LOG_BYTES_MAX: '0',
-        // Snapshots then repeat, and those of two slots could keep the third waiting indefinitely.
-        TALUS_SNAPSHOT_TRANSFERS_MAX: `${SLOTS}`,
+        ...(traps.some(({ point }) => isSnapshotPoint(point)) && REPEATED_SNAPSHOTS),
         TALUS_CHECKPOINT_INTERVAL_MS: `${CHECKPOINT_MS}`,
         UV_THREADPOOL_SIZE: '16',
       },
@@ -90,6 +95,7 @@ export class FailingCluster {
     if (isSnapshotPoint(trap.point)) await this.lagBehind(trap);
     else this.node!.process.send(trap);
     const flushed = FLUSHED.has(trap.point) ? this.flushUntilDead(this.node!) : undefined;
+    if (PACED.has(trap.point)) await this.burstUntilDead(this.node!);
     await this.untilDead(how);
     this.startNode(undefined);
     await flushed;
@@ -152,6 +158,17 @@ export class FailingCluster {
     const deadlineMs = performance.now() + WAIT_MS_MAX;
     do await this.writers!.flush(this.cluster.addresses.at(-1)!);
     while (!(await waitUntil(() => !node.isRunning, FLUSHED_MS)) && performance.now() < deadlineMs);
+  }
+
+  /** Alternates between the full load, which creates garbage, and a light one, which leaves time to collect it. */
+  private async burstUntilDead(node: Child): Promise<void> {
+    const writers = this.writers!;
+    const { pauseMs } = writers;
+    for (let phase = 0; node.isRunning && phase < WAIT_MS_MAX / BURST_MS; phase++) {
+      writers.pauseMs = phase % 2 === 0 ? pauseMs : LIGHT_PAUSE_MS;
+      await waitUntil(() => !node.isRunning, BURST_MS);
+    }
+    writers.pauseMs = pauseMs;
   }
 
   private async untilDead(how: string): Promise<void> {

@@ -5,7 +5,7 @@ import { FailingCluster } from './failing-cluster.js';
 import type { Trap } from './failing-node.js';
 
 export async function crashAtAll(context: TestContext, nodes: number, traps: readonly Trap[]): Promise<void> {
-  const failing = await FailingCluster.start(nodes);
+  const failing = await FailingCluster.start(nodes, traps);
   context.after(() => failing.stop());
   failing.startLoad();
   for (const trap of traps) {
