@@ -223,6 +223,7 @@ export class Slot<R>
     const { requests, acks, activeExpiry } = this.serving;
     const isRaftDue = nowMs >= this.raft.nextTickMs && !this.installer.isInstalling;
     if (isRaftDue) this.raft.tick(nowMs);
+    if (requests.hasDelayedCommand(nowMs)) this.env.jobs.onClientDelayed();
     requests.expire(nowMs);
     acks.expire(nowMs);
     activeExpiry.checkExpired();

@@ -59,6 +59,16 @@ test('a job gets the time that clients leave, and is never starved', async () =>
   await loop.assertShares(1);
 });
 
+test('a node whose clients are delayed is not idle, however few commands they send', async () => {
+  const loop = new Loop(0);
+  void loop.start({ kind: 'expiry' });
+  await loop.assertShares(1);
+  const delays = every(loop.env, 500, () => loop.env.jobs.onClientDelayed());
+  await loop.assertShares(0.5);
+  delays.cancel();
+  await loop.assertShares(1);
+});
+
 test('kinds divide the share by weight, however many jobs they have', async () => {
   const loop = new Loop(1);
   for (const kind of ['verify', 'backup', 'backup'] as const) void loop.start({ kind });

@@ -267,8 +267,8 @@ test('keys expire through the log on all replicas, even without traffic', async 
     assert.deepEqual([slot.state.keys, slot.appliedPosition], [0, leader.slot.appliedPosition]);
 });
 
-test('keys that expire together are removed quickly under continuous writes', async () => {
-  const group = new GroupHarness(3);
+/** Writes 2,500 keys with the same expiry time, and returns the leader shortly before that time. */
+async function prepareMassExpiry(group: GroupHarness) {
   const leader = await group.elect();
   const atMs = Math.floor(leader.slot.clock.nowMs() + 1000);
   for (let key = 0; key < 2500; key++) {
@@ -279,6 +279,38 @@ test('keys that expire together are removed quickly under continuous writes', as
   await group.clock.pass(20);
   assert.equal(leader.slot.state.keys, 2500);
   await group.clock.pass(atMs - leader.slot.clock.nowMs() - 10);
+  return leader;
+}
+
+test('a mass expiry pauses under write pressure', async () => {
+  const group = new GroupHarness(3);
+  const leader = await prepareMassExpiry(group);
+  leader.gauges.writePressure = () => 0.5;
+  await group.clock.pass(2000);
+  assert.ok(leader.slot.state.keys > 0, 'the keys that clock entries left are not swept');
+  leader.gauges.writePressure = () => 0;
+  await group.clock.pass(2000);
+  assert.equal(leader.slot.state.keys, 0);
+});
+
+test('the job scheduler learns of delayed commands, and of no others', async (context) => {
+  const group = new GroupHarness(3);
+  const leader = await group.elect();
+  const { mock } = context.mock.method(leader.slot.env.jobs, 'onClientDelayed');
+  const isReported = async (): Promise<boolean> => {
+    mock.resetCalls();
+    group.submit(leader, 'write', 'set a 1', { timeoutMs: SETTINGS.requestTimeoutMs });
+    await group.clock.pass(500);
+    return mock.callCount() > 0;
+  };
+  assert.equal(await isReported(), false);
+  leader.gauges.applyHeld = true;
+  assert.equal(await isReported(), true);
+});
+
+test('keys that expire together are removed quickly under continuous writes', async () => {
+  const group = new GroupHarness(3);
+  const leader = await prepareMassExpiry(group);
   // Keep a write queued whenever the leader can propose an entry.
   leader.binlog.autoFlush = false;
   let writes = 0;

@@ -35,6 +35,7 @@ export class JobScheduler {
   hasPeers = false;
   private requests = 0;
   private heldUntilMs = Number.NEGATIVE_INFINITY;
+  private hasClientsUntilMs = Number.NEGATIVE_INFINITY;
   private sampled = { atMs: Number.NEGATIVE_INFINITY, busyMs: 0 };
 
   /** `loopBusyMs` returns the total time for which the event loop has been busy. */
@@ -60,6 +61,14 @@ export class JobScheduler {
   /** Called when the node receives a client's command and when it executes one. A local command counts twice. */
   onClientWork(): void {
     this.requests++;
+  }
+
+  /**
+   * Called while a client's command is delayed. Such clients send few commands. If the node counted as idle for that,
+   * the jobs would speed up and keep them waiting.
+   */
+  onClientDelayed(): void {
+    this.hasClientsUntilMs = this.clock.monotonicMs() + HOLD_MS;
   }
 
   /** Runs a job. Resolves to undefined if it was canceled. */
@@ -112,7 +121,7 @@ export class JobScheduler {
     if (elapsedMs < RECHECK_MS) return;
     const busyMs = this.loopBusyMs();
     const spare = UTILIZATION_TARGET - (busyMs - this.sampled.busyMs) / elapsedMs;
-    const isIdle = this.requests < IDLE_REQUESTS_PER_MS * elapsedMs;
+    const isIdle = this.requests < IDLE_REQUESTS_PER_MS * elapsedMs && atMs >= this.hasClientsUntilMs;
     const change = isIdle ? 0.1 : spare * (spare < 0 ? 2 : 0.2);
     const shareMin = this.scale * SHARE_MIN;
     if (change < 0 && this.share === shareMin) this.heldUntilMs = atMs + HOLD_MS;

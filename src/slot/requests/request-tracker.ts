@@ -30,6 +30,9 @@ import type { ServedSlot } from './served-slot.js';
 import { StallTimeout } from './stall-timeout.js';
 import { UnloggedReplies } from './unlogged-replies.js';
 
+/** A command that has used this much of its timeout counts as delayed. */
+const DELAYED_AFTER_MS = 100;
+
 /** The two events that can unblock other requests. `Admission` handles them. */
 export interface RequestTrackerListener<R> {
   /**
@@ -433,6 +436,16 @@ export class RequestTracker<R> {
   /** Postpones timeouts. Does nothing while no request is waiting, which is the usual case on a follower. */
   recordProgress(): void {
     if (this.outstanding > 0) this.timeout.recordProgress();
+  }
+
+  /** Returns true if a client has waited long for an entry to be proposed or applied. Checks only the oldest requests. */
+  hasDelayedCommand(nowMs: number): boolean {
+    if (this.outstanding === 0) return false;
+    const deadlineMsMax = nowMs + this.slot.settings.requestTimeoutMs - DELAYED_AFTER_MS;
+    return [this.logged[0]?.writes[0], this.queued[0], this.ready[0]].some(
+      (pending) =>
+        pending && pending.request.body.kind !== 'step' && pending.request.deadlineMs <= deadlineMsMax,
+    );
   }
 
   /**

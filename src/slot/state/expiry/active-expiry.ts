@@ -13,7 +13,7 @@
  * Expired keys are invisible in the meantime. Reads can also request sweeps, but only one at a time, and
  * DBSIZE waits only for the first few.
  */
-import type { Env } from '../../../runtime/env.js';
+import { type Env, pause } from '../../../runtime/env.js';
 
 import type { SlotClock } from '../../model/slot-clock.js';
 import type { SlotState } from '../slot-state.js';
@@ -22,6 +22,7 @@ import type { ExpiryWindow } from './expiry-window.js';
 const URGENT_AFTER_MS = 30_000;
 /** A sweep is never applied if the slot loses its leader. */
 const SWEEP_TIMEOUT_MS = 500;
+const PRESSURE_POLL_MS = 100;
 /** The slot has a backlog if expired keys remain after this many sweeps. */
 const BACKLOG_SWEEPS = 3;
 /**
@@ -38,6 +39,7 @@ export interface ActiveExpiryDeps {
   readonly isClosed: boolean;
   readonly isLeader: boolean;
   readonly applier: { readonly index: number };
+  writePressure(unappliedBytes: number): number;
   wake(): void;
 }
 
@@ -131,6 +133,9 @@ export class ActiveExpiry {
       { kind: 'expiry', subject, urgentAfterMs: URGENT_AFTER_MS, isNeeded, debt },
       async (job) => {
         for (; ; await job.yield()) {
+          // Sweeps bypass the write throttle, and would fill the write buffer until clients' writes stop. A job in debt
+          // must not wait, because it may be the cause of the pressure.
+          while (job.debt < 1 && this.deps.writePressure(0) > 0) await job.wait(pause(env, PRESSURE_POLL_MS));
           if (!this.isSweeping || this.isSwept) this.requestClockEntry();
           const timer = env.after(SWEEP_TIMEOUT_MS, () => this.onSwept?.());
           await new Promise<void>((resolve) => {
