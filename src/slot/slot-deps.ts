@@ -104,7 +104,7 @@ export interface SlotStorage<S> {
   readonly engine: Engine;
   readonly checkpointer: Pick<
     Checkpointer,
-    'shouldStallWrites' | 'writePressure' | 'isUncommittedFull' | 'exclusive' | 'runRound'
+    'shouldStallWrites' | 'writePressure' | 'isNearlyFull' | 'isUncommittedFull' | 'exclusive' | 'runRound'
   >;
   /** `rejects` returns true if the disks of the slot's Raft group are too full for this write. */
   readonly pressure: { rejects(slot: S, body: RequestBody, cluster: { featureLevel(): number }): boolean };

@@ -447,6 +447,10 @@ export class Slot<R>
     );
   }
 
+  isWriteBufferNearlyFull(): boolean {
+    return this.disks.checkpointer.isNearlyFull(this);
+  }
+
   shouldYield(): boolean {
     return isLoopBudgetSpent(this.env);
   }

@@ -197,6 +197,7 @@ export interface Member {
   readonly gauges: {
     diskLow: boolean;
     applyHeld: boolean;
+    isNearlyFull?: boolean;
     isUncommittedFull: boolean;
     writePressure: () => number;
   };
@@ -315,7 +316,12 @@ export class GroupHarness {
     const { env } = this.clock.env(id);
     const events: string[] = [];
     const fatal: string[] = [];
-    const gauges = { diskLow: false, applyHeld: false, isUncommittedFull: false, writePressure: () => 0 };
+    const gauges: Member['gauges'] = {
+      diskLow: false,
+      applyHeld: false,
+      isUncommittedFull: false,
+      writePressure: () => 0,
+    };
     const event = (what: string): void => void events.push(what);
     const binlog = new ManualBinlog(event);
     const engine = new RangeMappedEngine(new MemoryEngine());
@@ -422,6 +428,7 @@ function withGauges(
     checkpointer: {
       runRound: async () => {},
       writePressure: () => gauges.writePressure(),
+      isNearlyFull: () => gauges.isNearlyFull === true,
       shouldStallWrites: () => gauges.applyHeld,
       get isUncommittedFull() {
         return gauges.isUncommittedFull;

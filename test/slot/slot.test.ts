@@ -282,13 +282,14 @@ async function prepareMassExpiry(group: GroupHarness) {
   return leader;
 }
 
-test('a mass expiry pauses under write pressure', async () => {
+test('a mass expiry pauses for a nearly full write buffer, but not for other write pressure', async () => {
   const group = new GroupHarness(3);
   const leader = await prepareMassExpiry(group);
   leader.gauges.writePressure = () => 0.5;
+  leader.gauges.isNearlyFull = true;
   await group.clock.pass(2000);
   assert.ok(leader.slot.state.keys > 0, 'the keys that clock entries left are not swept');
-  leader.gauges.writePressure = () => 0;
+  leader.gauges.isNearlyFull = false;
   await group.clock.pass(2000);
   assert.equal(leader.slot.state.keys, 0);
 });

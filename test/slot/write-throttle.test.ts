@@ -47,11 +47,13 @@ test('a leader whose checkpoint is stuck delays and then holds writes, serves re
   assert.deepEqual(group.replies.splice(0), ['get held -> (none)']);
   assert.equal(slot.status.lastIndex, lastIndex);
   assert.equal(checkpointer.shouldStallWrites(slot), false);
+  assert.equal(checkpointer.isNearlyFull(slot), true);
 
   unblock();
   await group.clock.pass(50);
   assert.deepEqual(group.replies, ['set held yes -> ok']);
   assert.equal(slot.writePressure(0), 0);
+  assert.equal(checkpointer.isNearlyFull(slot), false);
   assert.deepEqual(member.fatal, []);
 });
 

@@ -37,7 +37,12 @@ import { PageGc, type PageGcTarget } from './page-gc.js';
 import { SpaceReclaimer } from './space-reclaimer.js';
 import { StateGc } from './state-gc.js';
 import { StateIds } from './state-ids.js';
-import { CHECKPOINT_DUE_FILL, NODE_CHECKPOINT_DUE_FILL, WritePressure } from './write-pressure.js';
+import {
+  CHECKPOINT_DUE_FILL,
+  NEARLY_FULL_FILL,
+  NODE_CHECKPOINT_DUE_FILL,
+  WritePressure,
+} from './write-pressure.js';
 
 /** Checkpoint timing, and the dirty data limits that cause write stalls. */
 export interface CheckpointSettings {
@@ -321,14 +326,24 @@ export class Checkpointer {
 
   /** Returns the pressure by which the slot's leader paces its proposals (`slot/checkpoint/write-pressure.ts`). */
   writePressure(slot: CheckpointTarget, unappliedBytes = 0): number {
-    const fill = this.fillOf(slot);
-    // A leader that holds back its writes applies no entries, so nothing else would do this.
-    if (fill >= CHECKPOINT_DUE_FILL) void this.runRound();
-    if (this.nodeFill > NODE_CHECKPOINT_DUE_FILL) this.sumDirtyBytes();
+    const fill = this.pollFill(slot);
     // While a checkpoint is overdue, the entries that are already in the log must still fit below the limit.
     const expectedFill =
       fill < CHECKPOINT_DUE_FILL ? fill : fill + unappliedBytes / this.settings.checkpointBytesMax;
     return this.pressure.at(Math.max(expectedFill, this.nodeFill), this.space.isDiskLow);
+  }
+
+  /** Returns true if background work should wait for a checkpoint before it makes more data dirty. */
+  isNearlyFull(slot: CheckpointTarget): boolean {
+    return Math.max(this.pollFill(slot), this.nodeFill) >= NEARLY_FULL_FILL;
+  }
+
+  private pollFill(slot: CheckpointTarget): number {
+    const fill = this.fillOf(slot);
+    // A leader that holds back its writes applies no entries, so nothing else would do this.
+    if (fill >= CHECKPOINT_DUE_FILL) void this.runRound();
+    if (this.nodeFill > NODE_CHECKPOINT_DUE_FILL) this.sumDirtyBytes();
+    return fill;
   }
 
   /** The approximate size of the abandoned states, unused pages and dead values that await collection. */

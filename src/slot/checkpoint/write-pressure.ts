@@ -13,6 +13,8 @@ import type { Engine } from '../../storage/engine/engine.js';
 export const CHECKPOINT_DUE_FILL = 0.5;
 const THROTTLED_FILL = 0.7;
 const STOPPED_FILL = 0.95;
+/** The room above this fill is left to clients' writes. */
+export const NEARLY_FULL_FILL = 0.8;
 /** The node's dirty data includes the checkpoint in progress. Writes slow down if that takes twice as long as filling it did. */
 export const NODE_CHECKPOINT_DUE_FILL = THROTTLED_FILL / 3;
 

@@ -84,6 +84,7 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
   isDiskFullFor(body: RequestBody): boolean;
   /** Returns how far the node's storage has fallen behind this slot's writes, from 0 to 1. */
   writePressure(unappliedBytes: number): number;
+  isWriteBufferNearlyFull(): boolean;
   shouldYield(): boolean;
   /** Schedules the slot for the Raft scheduler's next pass. */
   wake(): void;

@@ -22,7 +22,7 @@ import type { ExpiryWindow } from './expiry-window.js';
 const URGENT_AFTER_MS = 30_000;
 /** A sweep is never applied if the slot loses its leader. */
 const SWEEP_TIMEOUT_MS = 500;
-const PRESSURE_POLL_MS = 100;
+const CHECKPOINT_POLL_MS = 100;
 /** The slot has a backlog if expired keys remain after this many sweeps. */
 const BACKLOG_SWEEPS = 3;
 /**
@@ -39,7 +39,7 @@ export interface ActiveExpiryDeps {
   readonly isClosed: boolean;
   readonly isLeader: boolean;
   readonly applier: { readonly index: number };
-  writePressure(unappliedBytes: number): number;
+  isWriteBufferNearlyFull(): boolean;
   wake(): void;
 }
 
@@ -133,9 +133,9 @@ export class ActiveExpiry {
       { kind: 'expiry', subject, urgentAfterMs: URGENT_AFTER_MS, isNeeded, debt },
       async (job) => {
         for (; ; await job.yield()) {
-          // Sweeps bypass the write throttle, and would fill the write buffer until clients' writes stop. A job in debt
-          // must not wait, because it may be the cause of the pressure.
-          while (job.debt < 1 && this.deps.writePressure(0) > 0) await job.wait(pause(env, PRESSURE_POLL_MS));
+          // Sweeps bypass the write throttle, and would fill the write buffer until clients' writes stop. Other kinds
+          // of write pressure may last, and eviction and clock corrections depend on this job.
+          while (this.deps.isWriteBufferNearlyFull()) await job.wait(pause(env, CHECKPOINT_POLL_MS));
           if (!this.isSweeping || this.isSwept) this.requestClockEntry();
           const timer = env.after(SWEEP_TIMEOUT_MS, () => this.onSwept?.());
           await new Promise<void>((resolve) => {
