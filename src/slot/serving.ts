@@ -48,6 +48,25 @@ export class Serving<R> implements ApplyListener<R> {
     this.clockCorrection = new ClockCorrection(slot, this.proposals, this.admission);
   }
 
+  get hasWaitingClients(): boolean {
+    return this.requests.outstanding > 0 || this.acks.waiting.length > 0;
+  }
+
+  /** The time at which `tick` is next needed: 0 for every tick, or Infinity for none. */
+  get nextTickMs(): number {
+    const needsEveryTick =
+      this.acks.waiting.length > 0 || (this.slot.state.usesExpiry && this.activeExpiry.isActive);
+    return needsEveryTick ? 0 : this.requests.nextDeadlineMs;
+  }
+
+  /** Times out requests, and starts the removal of expired keys. */
+  tick(nowMs: number): void {
+    if (this.requests.hasDelayedCommand(nowMs)) this.slot.env.jobs.onClientDelayed();
+    this.requests.expire(nowMs);
+    this.acks.expire(nowMs);
+    this.activeExpiry.checkExpired();
+  }
+
   private sendInvalidations(): void {
     const { trackedKeys } = this.slot.state.watches;
     if (trackedKeys.isInUse && trackedKeys.hasInvalidations)

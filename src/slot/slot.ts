@@ -220,15 +220,11 @@ export class Slot<R>
 
   /** Runs timers. The scheduler calls this once `tickDueMs` is reached. It is cheap when nothing is due. */
   tick(nowMs: number): void {
-    const { requests, acks, activeExpiry } = this.serving;
     const isRaftDue = nowMs >= this.raft.nextTickMs && !this.installer.isInstalling;
     if (isRaftDue) this.raft.tick(nowMs);
-    if (requests.hasDelayedCommand(nowMs)) this.env.jobs.onClientDelayed();
-    requests.expire(nowMs);
-    acks.expire(nowMs);
-    activeExpiry.checkExpired();
+    this.serving.tick(nowMs);
     if (isRaftDue) this.wake();
-    else if (this.isQuiesced) this.tickDueMs = nowMs + activeExpiry.idleMs;
+    else if (this.isQuiesced) this.tickDueMs = nowMs + this.serving.activeExpiry.idleMs;
   }
 
   /**
@@ -236,9 +232,7 @@ export class Slot<R>
    * slot until something happens.
    */
   get isQuiesced(): boolean {
-    const { acks, requests } = this.serving;
-    const hasWaitingClients = requests.outstanding > 0 || acks.waiting.length > 0;
-    return this.raft.nextTickMs === Number.POSITIVE_INFINITY && !hasWaitingClients;
+    return this.raft.nextTickMs === Number.POSITIVE_INFINITY && !this.serving.hasWaitingClients;
   }
 
   /**
@@ -489,9 +483,7 @@ export class Slot<R>
 
   /** Recomputes `tickDueMs`. Must be called whenever any of its inputs may have changed. */
   private updateTickDue(): void {
-    const { acks, requests, activeExpiry } = this.serving;
-    const needsEveryTick = acks.waiting.length > 0 || (this.state.usesExpiry && activeExpiry.isActive);
-    this.tickDueMs = needsEveryTick ? 0 : Math.min(this.raft.nextTickMs, requests.nextDeadlineMs);
+    this.tickDueMs = Math.min(this.raft.nextTickMs, this.serving.nextTickMs);
   }
 
   private membersOn(nodeId: number): MemberId[] {
