@@ -58,8 +58,8 @@ async function callAll(node: number, command: 'GET' | 'SET'): Promise<void> {
 test('status reports a permanently lost node first, and a new node on its ports becomes ready at once', async () => {
   await callAll(1, 'SET');
   signal(cluster.pidOf('node-2'), 'SIGKILL');
-  await within('the node is reported as down', async () =>
-    /2 of 3 replicas healthy: node-2 \(\d\) is down/.test(await risks()),
+  await within('the node is reported as down, and its slots have new leaders', async () =>
+    /slots 0-3: 2 of 3 replicas healthy: node-2 \(\d\) is down/.test(await risks()),
   );
   assert.match(
     await talus(0, 'status', ...pm()),
