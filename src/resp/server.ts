@@ -35,7 +35,7 @@ export interface RespServerOptions {
    * certificate has changed.
    */
   readonly tls?: tls.TlsOptions | (() => tls.TlsOptions);
-  readonly env: Pick<Env, 'after' | 'defer' | 'log' | 'loopIterationMs' | 'stages'>;
+  readonly env: Pick<Env, 'after' | 'defer' | 'log' | 'loopIterationMs' | 'pollAgain' | 'stages'>;
   /** Returns a connection id that is unique across all listeners of the process. */
   readonly nextConnectionId: () => number;
   readonly writer?: ReplyWriter;
@@ -99,7 +99,8 @@ export class RespServer {
       () => options.env.loopIterationMs(),
       (delayMs, run) => options.env.after(delayMs, run),
     );
-    this.listener = this.createListener();
+    // More connections may be waiting.
+    this.listener = this.createListener().on('connection', () => options.env.pollAgain?.());
   }
 
   /** Starts listening. On failure, rejects with a one-line message that names the address and the reason. */

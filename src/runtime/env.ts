@@ -44,6 +44,11 @@ export interface Env {
    */
   defer(run: () => void): void;
   /**
+   * Makes the event loop poll for I/O once more before it runs deferred callbacks, unless they have already waited
+   * for `LOOP_BUDGET_MS`. Call it only from an I/O callback.
+   */
+  pollAgain?(): void;
+  /**
    * Returns the time spent in the current event loop iteration, measured from the first call of this method
    * in the iteration.
    */

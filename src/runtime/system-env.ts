@@ -6,6 +6,7 @@ import { randomFillSync } from 'node:crypto';
 import { uptime } from 'node:os';
 // `performance` is imported explicitly, because the global is resolved through a getter on every access.
 import { performance } from 'node:perf_hooks';
+import { DeferredWork } from './deferred-work.js';
 import { type BareEnv, type Env, type Log, withJobs } from './env.js';
 import type { Random } from './random.js';
 import { suspendAwareClock } from './suspend-aware-clock.js';
@@ -50,6 +51,7 @@ function monotonicMs(): number {
 }
 
 export function systemEnv(log: Log): Env {
+  const { defer, pollAgain } = new DeferredWork(awakeMs);
   const env: BareEnv = {
     monotonicMs,
     cachedMonotonicMs: () => (iterationStartMs === undefined ? monotonicMs() : lastReadMs + suspendedMs),
@@ -59,7 +61,8 @@ export function systemEnv(log: Log): Env {
       return { cancel: () => clearTimeout(timer) };
     },
     alignedDelayMs,
-    defer: (run) => void setImmediate(run),
+    defer,
+    pollAgain,
     loopIterationMs,
     ...(process.platform === 'linux' && { diskReads: () => process.resourceUsage().fsRead }),
     random: systemRandom(),

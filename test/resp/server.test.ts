@@ -10,6 +10,8 @@ import type { Connection, RequestHandler } from '../../src/resp/connection.js';
 import { type ConnectionLimits, DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk, OK, type Reply, simple } from '../../src/resp/reply.js';
 import { RespServer, type RespServerOptions } from '../../src/resp/server.js';
+import { DeferredWork } from '../../src/runtime/deferred-work.js';
+import { yieldToEventLoop } from '../../src/runtime/env.js';
 import { runSync } from '../../testkit/child.js';
 import { reasonMissing } from '../../testkit/debian.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
@@ -88,6 +90,15 @@ test('pipelined requests get their replies in order, and are counted', async (t)
   assert.equal(connection!.remoteAddress, `127.0.0.1:${client.socket.localPort}`);
   assert.equal(connection!.localAddress, `127.0.0.1:${server.port}`);
   client.destroy();
+});
+
+test('a busy server accepts all waiting connections before it continues its deferred work', async (t) => {
+  const { defer, pollAgain } = new DeferredWork(() => 0);
+  const { server } = await start(t, { env: { ...realEnv, defer, pollAgain } });
+  const clients = Array.from({ length: 50 }, () => RawSocket.connect(server.port, false));
+  while (server.connectionCount === 0) await yieldToEventLoop({ defer });
+  assert.equal(server.connectionCount, clients.length);
+  for (const client of await Promise.all(clients)) client.destroy();
 });
 
 test('counters include closed connections', async (t) => {
