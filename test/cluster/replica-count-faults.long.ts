@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { signal } from '../../testkit/processes.js';
+import { within } from '../../testkit/wait.js';
 import { BUSY } from './load.js';
 import { NODES, ResizedCluster } from './resized-cluster.js';
 
@@ -27,6 +28,7 @@ async function changeWithKill(replicas: number, name: string): Promise<void> {
   await sleep(DOWN_MS);
   cluster.startAgain(name);
   await sleep(DOWN_MS);
+  await within('PM responds', async () => (await cluster.talus('status')).code === 0);
   await resized.changeTo(replicas);
 }
 
