@@ -105,10 +105,11 @@ test('the replicas of a permanently lost node are automatically rebuilt on a new
   load.mark();
   await cluster.kill('node-3', 'SIGKILL');
   await startFresh(1);
-  await within('all replicas are present', async () => {
+  const isRebuilt = async (): Promise<boolean> => {
     const status = await cluster.talus('status');
     return status.code === 0 && !status.stdout.startsWith('AT RISK');
-  });
+  };
+  await within('all replicas are present', isRebuilt, OPERATION_MS_MAX, 1000);
   await load.progress(500);
   await load.stop();
   const late = load.errors.filter(({ atMs }) => atMs > ELECTION_MS_MAX);
