@@ -278,6 +278,8 @@ export class Connection implements EvictableClient {
 
   /** Called when the stream has closed. */
   closed(): void {
+    // A client that closes with a reply unread sends a reset, which may arrive before its last requests get their turn.
+    if (this.isProcessScheduled && this.outgoing.isEmpty) this.dispatchRequests();
     if (this.state !== 'closed') this.markClosed();
   }
 

@@ -40,12 +40,12 @@ export interface Env {
   alignedDelayMs?(intervalMs: number): number;
   /**
    * Runs the callback after the work that is already queued in this event loop iteration. Use it to batch
-   * requests that arrived together.
+   * requests that arrived together. After `pollAgain`, timers and I/O callbacks may run first.
    */
   defer(run: () => void): void;
   /**
-   * Makes the event loop poll for I/O once more before it runs deferred callbacks, unless they have already waited
-   * for `LOOP_BUDGET_MS`. Call it only from an I/O callback.
+   * Makes the event loop poll for I/O once more before it runs deferred callbacks, within a time budget. A deferred
+   * callback must not call this.
    */
   pollAgain?(): void;
   /**

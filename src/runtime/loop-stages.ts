@@ -35,7 +35,7 @@ export class LoopStages {
 
   constructor(private readonly env: { defer(run: () => void): void }) {}
 
-  /** Runs the callback in this iteration, or in the next one if its stage has already begun. */
+  /** Runs the callback with the deferred work of this iteration, or of the next one if its stage has already begun. */
   defer(run: () => void, stage: Stage): void {
     const own = this.queues[stage]!;
     own.callbacks.push(run);

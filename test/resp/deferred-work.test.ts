@@ -35,7 +35,8 @@ test('deferred callbacks run in order once the accept queue is empty', async () 
   assert.deepEqual(await acceptBurst(0), Array(CONNECTIONS).fill(CONNECTIONS));
 });
 
-test('connections postpone a deferred callback for no longer than the loop budget', async () => {
+test('connections postpone a deferred callback for no longer than the loop budget, and only half of the time', async () => {
   const waitsMs = (await acceptBurst(1)).map((accepted, index) => accepted - 1 - index);
   assert.equal(Math.max(...waitsMs), LOOP_BUDGET_MS);
+  assert.equal(waitsMs.filter((ms) => ms > 0).length, CONNECTIONS / 2);
 });

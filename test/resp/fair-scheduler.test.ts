@@ -64,6 +64,19 @@ function clients(requestsMax = REQUESTS_PER_ITERATION): Clients {
 
 const requests = (count: number): Buffer => Buffer.from('PING\n'.repeat(count));
 
+test('a request that waits for its batch is executed once if the connection is reset', () => {
+  const { connections, executed, runIteration } = clients(1000);
+  for (let round = 0; round < 10; round++) {
+    for (const one of connections) one.received(requests(1));
+    runIteration();
+  }
+  connections[0]!.received(requests(1));
+  assert.equal(executed[0], 10, 'the request waits');
+  connections[0]!.closed();
+  runIteration();
+  assert.equal(executed[0], 11);
+});
+
 test('the requests of all clients are executed, with a limit per iteration', () => {
   const { connections, executed, runIteration } = clients();
   for (const one of connections) one.received(requests(16));
