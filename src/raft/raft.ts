@@ -164,12 +164,13 @@ export class Raft implements RaftCore {
 
   /**
    * Starts a pre-vote. If this member's promise not to vote during the leader's lease forbids that, the
-   * campaign starts when the promise expires instead of when the election timer fires.
+   * campaign starts when the promise expires instead of when the election timer fires. An election in progress
+   * continues, because a new pre-vote would discard its votes.
    */
   campaign(nowMs: number): void {
     const { state } = this;
     state.advanceClock(nowMs);
-    if (this.role.kind === 'leader' || !state.isVoter) return;
+    if (this.role.kind === 'leader' || this.role.kind === 'candidate' || !state.isVoter) return;
     if (state.leasePromise.forbids(state.id, nowMs)) {
       state.electionDueMs = Math.min(state.electionDueMs, state.leasePromise.untilMs);
       return;
