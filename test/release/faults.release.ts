@@ -14,7 +14,12 @@ const RUNS = [
 
 for (const options of RUNS) {
   const skip = options.endsWith('power') && process.getuid?.() !== 0 && 'power failures need root';
+  // Almost all transactions of `bank` conflict, so it takes longer to complete enough of them for a valid run.
+  const seconds = options.includes('bank') ? 360 : 120;
   test(options, { skip }, (context) =>
-    assertPasses(context, `dist/jepsen-style/main.js --time 120 ${options} --seed ${randomInt(2 ** 30)}`),
+    assertPasses(
+      context,
+      `dist/jepsen-style/main.js --time ${seconds} ${options} --seed ${randomInt(2 ** 30)}`,
+    ),
   );
 }
