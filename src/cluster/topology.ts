@@ -329,9 +329,14 @@ export interface TransferOrder {
   readonly toNodeId: number;
 }
 
+/** A request to PM failed, but may have taken effect. */
+export class UnknownOutcome extends Error {
+  override readonly name = 'UnknownOutcome';
+}
+
 /**
  * The node's side of its session with PM. It is implemented by `rpc/placement/placement-client.ts` and by the
- * simulator.
+ * simulator. A request that fails has had no effect, unless it rejects with `UnknownOutcome`.
  */
 export interface PlacementClient {
   /**
@@ -350,15 +355,12 @@ export interface PlacementClient {
    * back.
    */
   onPmNodeLivenessChanged?(address: string, isDown: boolean): void;
-  /**
-   * Requests the creation of a numbered database, which then appears in a later topology. Rejects if the
-   * request failed or its outcome is unknown.
-   */
+  /** Requests the creation of a numbered database, which then appears in a later topology. */
   openDatabase(number: number): Promise<void>;
   /**
    * Changes an ACL user, and resolves with the epoch of a topology that includes the change. If `isDone` is
    * false, another client changed the user first and this change was not applied, so that topology shows the
-   * other client's change. Rejects if PM rejected the change or the outcome is unknown.
+   * other client's change.
    */
   changeUser(change: UserChange): Promise<{ readonly epoch: number; readonly isDone: boolean }>;
   /** Changes a table's size limit, and resolves with the epoch of a topology that includes the change. */

@@ -196,6 +196,14 @@ test('the default user can be restricted or disabled if another user can still m
   assert.equal(harness.topology.users, undefined, 'the topology stores no users');
 });
 
+test('ACL DELUSER returns UNCERTAIN if it fails after deleting some users', async () => {
+  const admin = new SessionHarness(table(0, 'default', 1)).connect();
+  await admin.send('ACL SETUSER root on >pw +@all', 'ACL SETUSER al on', 'ACL SETUSER default off');
+  assert.match(await admin.send('ACL DELUSER root al'), /^-ERR this change would leave no user/);
+  assert.match(await admin.send('ACL DELUSER al root'), /^-UNCERTAIN only some of the users were deleted/);
+  assert.equal(await admin.send('ACL USERS'), '*2|$7|default|$4|root');
+});
+
 test('channel permissions are enforced, and a subscriber that loses a channel is disconnected', async () => {
   const harness = new SessionHarness(table(0, 'default', 1));
   const [admin, al, bo] = [harness.connect(), harness.connect(), harness.connect()];

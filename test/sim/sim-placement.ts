@@ -10,14 +10,15 @@
 import type { Activity } from '../../src/cluster/activity.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { TableLimitChange } from '../../src/cluster/table-limit.js';
-import type {
-  Boot,
-  NodeReport,
-  PlacementClient,
-  PlacementHandlers,
-  Topology,
-  TransferOrder,
-  UserChange,
+import {
+  type Boot,
+  type NodeReport,
+  type PlacementClient,
+  type PlacementHandlers,
+  type Topology,
+  type TransferOrder,
+  UnknownOutcome,
+  type UserChange,
 } from '../../src/cluster/topology.js';
 import { applyTopologyChange } from '../../src/cluster/topology-change.js';
 import type { Identity } from '../../src/node/identity/data-directory.js';
@@ -231,7 +232,7 @@ export class SimPlacementClient implements PlacementClient {
     const { session } = this;
     if (session === undefined) return Promise.reject(new Error('no session'));
     return new Promise((resolve, reject) => {
-      this.proc.after(REPLY_TIMEOUT_MS, () => reject(new Error('no answer')));
+      this.proc.after(REPLY_TIMEOUT_MS, () => reject(new UnknownOutcome('no answer')));
       session.toPm(() => void request(session.pm).then(resolve, reject));
     });
   }

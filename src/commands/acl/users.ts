@@ -235,10 +235,17 @@ function deluser(registry: () => CommandRegistry): LocalCommand {
       let deleted = 0;
       for (const name of names) {
         if (!context.users.all.has(name)) continue;
-        await context.users.change(
-          name,
-          (existing) => existing && ensureAdminRemains(context.users, name, undefined, registry()),
-        );
+        try {
+          await context.users.change(
+            name,
+            (existing) => existing && ensureAdminRemains(context.users, name, undefined, registry()),
+          );
+        } catch (cause) {
+          if (deleted === 0 || !(cause instanceof CommandError)) throw cause;
+          return error(
+            `UNCERTAIN only some of the users were deleted; the rest failed with: ${cause.message}`,
+          );
+        }
         deleted++;
       }
       return integer(deleted);

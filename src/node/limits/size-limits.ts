@@ -10,6 +10,7 @@ import { decodeUsageMessage, encodeUsageMessage, type SlotUsageReport } from '..
 import type { PeerTransport } from '../../rpc/transport/transport.js';
 import { type Env, pause, type Timer } from '../../runtime/env.js';
 import type { Replicas } from '../replicas/replicas.js';
+import { notYetReceived, throwRequestFailure } from '../topology/metadata-errors.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { LimitedTable } from './limited-table.js';
 
@@ -56,13 +57,10 @@ export class SizeLimits {
   async change({ name }: TableInfo, change: TableLimitChange): Promise<void> {
     const { env, node } = this;
     if (node.placement === undefined) throw new CommandError('ERR the node is starting; nothing was changed');
-    const { epoch } = await node.placement.setTableLimit(name, change).catch((cause: Error) => {
-      throw new CommandError(`ERR placement manager request failed: ${cause.message}`);
-    });
+    const { epoch } = await node.placement.setTableLimit(name, change).catch(throwRequestFailure);
     const deadlineMs = env.monotonicMs() + TOPOLOGY_TIMEOUT_MS;
     while (node.publishedTopology().epoch < epoch) {
-      if (env.monotonicMs() >= deadlineMs)
-        throw new CommandError('ERR the limit was changed, but this node has not received the update yet');
+      if (env.monotonicMs() >= deadlineMs) throw notYetReceived('limit');
       await pause(env, TOPOLOGY_POLL_MS);
     }
   }

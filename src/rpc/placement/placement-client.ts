@@ -12,18 +12,19 @@
  * sent, as a delta.
  */
 
-import { type ClientDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
+import { type ClientDuplexStream, type ServiceDefinition, type ServiceError, status } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
 import type { BackupReport } from '../../cluster/backup-health.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import type { TableLimitChange } from '../../cluster/table-limit.js';
-import type {
-  Boot,
-  NodeReport,
-  PlacementClient,
-  PlacementHandlers,
-  Topology,
-  UserChange,
+import {
+  type Boot,
+  type NodeReport,
+  type PlacementClient,
+  type PlacementHandlers,
+  type Topology,
+  UnknownOutcome,
+  type UserChange,
 } from '../../cluster/topology.js';
 import { applyTopologyChange } from '../../cluster/topology-change.js';
 import type { Env, Timer } from '../../runtime/env.js';
@@ -96,6 +97,15 @@ export interface PlacementClientOptions {
 type Session = ClientDuplexStream<SessionRequest, SessionResponse>;
 
 const CALL_TIMEOUT_MS = 5000;
+/** The statuses with which PM rejects a request before it has changed anything. */
+const REJECTIONS: ReadonlySet<status> = new Set([
+  status.INVALID_ARGUMENT,
+  status.NOT_FOUND,
+  status.ALREADY_EXISTS,
+  status.FAILED_PRECONDITION,
+  status.UNAUTHENTICATED,
+  status.UNIMPLEMENTED,
+]);
 const FIRST_TOPOLOGY_TIMEOUT_MS = 10_000;
 const BACKOFF_INITIAL_MS = 100;
 const BACKOFF_MAX_MS = 5000;
@@ -215,7 +225,8 @@ export class GrpcPlacementClient implements PlacementClient {
     try {
       return await channel.unary<Response>(method, request, options.env.wallMs() + CALL_TIMEOUT_MS);
     } catch (error) {
-      throw new Error(grpcErrorMessage(error));
+      const message = grpcErrorMessage(error);
+      throw REJECTIONS.has((error as ServiceError).code) ? new Error(message) : new UnknownOutcome(message);
     }
   }
 

@@ -12,6 +12,7 @@ import { CommandError } from '../../../commands/core/command-spec.js';
 import { commandRegistry } from '../../../commands/core/command-table.js';
 import type { UsersView } from '../../../commands/server/node-admin.js';
 import type { Router } from '../../routing/router.js';
+import { notYetReceived, throwRequestFailure } from '../../topology/metadata-errors.js';
 import type { TopologyView } from '../../topology/topology-view.js';
 import type { ClientRegistry } from '../client-registry.js';
 
@@ -87,11 +88,12 @@ export class Users implements UsersView {
       const before = this.all.get(name);
       const after = edit(before);
       if (before === after) return;
-      const result = await placement.changeUser({ name, before, after }).catch((cause: Error) => {
-        throw new CommandError(`ERR placement manager request failed: ${cause.message}`);
-      });
-      await this.waitForEpoch(result.epoch);
+      const result = await placement.changeUser({ name, before, after }).catch(throwRequestFailure);
+      const isReceived = await this.waitForEpoch(result.epoch);
+      if (result.isDone && !isReceived) throw notYetReceived('user');
       if (result.isDone) return;
+      if (!isReceived)
+        throw new CommandError("ERR this node's copy of the user is out of date; nothing was changed");
     }
     throw new CommandError('ERR too many concurrent changes to this user; nothing was changed');
   }
@@ -106,21 +108,19 @@ export class Users implements UsersView {
     this.deps.view.clients.closeUnauthorized();
   }
 
-  private waitForEpoch(epoch: number): Promise<void> {
-    if (this.deps.topology().epoch >= epoch) return Promise.resolve();
-    return new Promise((resolve, reject) => {
-      const end = (settle: () => void): void => {
+  /** Resolves with false on a timeout. */
+  private waitForEpoch(epoch: number): Promise<boolean> {
+    if (this.deps.topology().epoch >= epoch) return Promise.resolve(true);
+    return new Promise((resolve) => {
+      const end = (isReceived: boolean): void => {
         timer.cancel();
         this.topologyWaiters.delete(check);
-        settle();
+        resolve(isReceived);
       };
       const check = (): void => {
-        if (this.deps.topology().epoch >= epoch) end(resolve);
+        if (this.deps.topology().epoch >= epoch) end(true);
       };
-      const timeoutError = new CommandError(
-        'ERR the user was changed, but this node has not received the update yet',
-      );
-      const timer = this.deps.router!.env.after(TOPOLOGY_TIMEOUT_MS, () => end(() => reject(timeoutError)));
+      const timer = this.deps.router!.env.after(TOPOLOGY_TIMEOUT_MS, () => end(false));
       this.topologyWaiters.add(check);
     });
   }
