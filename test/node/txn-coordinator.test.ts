@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { declaredLocks } from '../../src/node/routing/dist-txn.js';
 import type { RouteOutcome } from '../../src/node/routing/route.js';
 import type { SessionQueue } from '../../src/node/routing/session-queue.js';
@@ -13,7 +14,7 @@ import { TxnCoordinator } from '../../src/node/txn/coordinator.js';
 import { DistTxnQueue, type QueuedDistTxn } from '../../src/node/txn/dist-txn-queue.js';
 import { OptimisticRead } from '../../src/node/txn/optimistic-read.js';
 import { OrphanLocks } from '../../src/node/txn/orphan-locks.js';
-import { RecordMemory } from '../../src/node/txn/record-memory.js';
+import { RecordMemory, RecordQuota } from '../../src/node/txn/record-memory.js';
 import { array, bulk, NULL, OK } from '../../src/resp/reply.js';
 import { MemoryAccount } from '../../src/runtime/memory/account.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
@@ -41,7 +42,7 @@ test('a read-only transaction is rejected if a new coordinator leader may have r
   const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   const outcomeOf = (coordinatorOutcome: RouteOutcome): Promise<unknown> =>
     new TxnCoordinator({
-      memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
+      memory: new RecordMemory(new RecordQuota(env, new MemoryAccount('transactions'))),
       proposalBytesMax: 1 << 20,
       ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
       accessHistories: { of: () => undefined },
@@ -66,6 +67,41 @@ test('a read-only transaction is rejected if a new coordinator leader may have r
   assert.deepEqual(await outcomeOf(rejected), rejected);
 });
 
+test('a slot checks an expiring watched key again if its record was fetched after the lock', async () => {
+  const keys = Array.from({ length: 2000 }, (_, at) => Buffer.from(`key${at}`));
+  const groupId = TABLE.groups[1]!.groupId;
+  const watchedKey = keys.find((key) => groupIdOfKey(TABLE, key) === groupId)!;
+  const distTxn = {
+    kind: 'distTxn',
+    watched: [{ groupId, keys: [watchedKey], token: '0:0:500' }],
+    commands: [{ tableId: 0, argv: [Buffer.from('MGET'), ...keys] }],
+  } as const;
+  const conflict = { kind: 'rejected', reason: 'watchConflict' } as const;
+  let isExpired = false;
+  const outcome = await new TxnCoordinator({
+    memory: new RecordMemory(new RecordQuota(env, new MemoryAccount('transactions'))),
+    proposalBytesMax: 1 << 20,
+    ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, distTxn },
+    topology: new TopologyView({ ...topology.topology, featureLevel: FEATURE_LEVEL }),
+    accessHistories: { of: () => undefined },
+    locks: declaredLocks(distTxn, stateMachine, () => TABLE, true),
+    deadlineMs: 1000,
+    // The key expires on the clock of its own slot only.
+    nowMs: () => 1,
+    readInternal: () => undefined,
+    cursorsOf: () => new ScanCursors(0),
+    keyspaceEventsEnabled: false,
+    publish: () => {},
+    send: async (kind, _groupId, body) => {
+      if (kind === 'read') isExpired = true;
+      return isExpired && body.watched !== undefined ? conflict : { kind: 'done', replies: [array([])] };
+    },
+    commit: () => assert.fail('there is nothing to commit'),
+    resolve: () => assert.fail('there is nothing to finish'),
+  }).run();
+  assert.deepEqual(outcome, conflict);
+});
+
 test('an optimistic read of two slots reads the coordinator, then the other slot, and then validates the coordinator', async () => {
   const requests: string[] = [];
   const commands = ['a', 'b', 'c', 'd'].map((key) => {
@@ -73,7 +109,8 @@ test('an optimistic read of two slots reads the coordinator, then the other slot
   });
   const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   const result = await new OptimisticRead({
-    memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
+    deadlineMs: 1000,
+    memory: new RecordMemory(new RecordQuota(env, new MemoryAccount('transactions'))),
     accessHistories: { of: () => undefined },
     ...{
       env,
@@ -113,7 +150,7 @@ test('a key whose slot differs from the declared locks is locked and written in 
   const merged = table(0, 'default', 1);
   const changed: [groupId: number, keys: number][] = [];
   const outcome = await new TxnCoordinator({
-    memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
+    memory: new RecordMemory(new RecordQuota(env, new MemoryAccount('transactions'))),
     proposalBytesMax: 1 << 20,
     ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
     accessHistories: { of: () => undefined },

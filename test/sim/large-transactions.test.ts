@@ -1,11 +1,18 @@
 /** Tests transactions that have many keys, or that scan the keys that they write. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LockSet } from '../../src/node/txn/lock-set.js';
+import type { Reply } from '../../src/resp/reply.js';
 import { seededRandom } from '../../src/runtime/random.js';
+import { maxOf, sumOf } from '../../src/util/lists.js';
 import { type Pipeline, withPipeline } from '../search/client.js';
+import { FAULT_FREE_SCENARIO } from './crash-script.js';
 import { withScriptedFailover } from './scripted-failover.js';
+import { encodeCommand } from './workload.js';
 
 const VALUE_BYTES = 600;
+const BYTES_PER_KEY_MAX = 3 * 65_536;
+const SLOW_NETWORK = { ...FAULT_FREE_SCENARIO.network, delayUsMin: 5000, delayUsMax: 5000 };
 const KEYS = Array.from({ length: 1500 }, (_, at) => `key${at}`);
 
 async function exec(send: Pipeline, lines: readonly string[]): Promise<unknown> {
@@ -26,11 +33,15 @@ test('a cross-slot transaction fails without effect if the values of its keys do
     account.parent!.limitBytes = account.limitBytes;
     for (const command of ['STRLEN $', 'APPEND $ y', 'DEL $'])
       assert.match(String(await forAll(command)), /OOM not enough memory on the node for transaction-values/);
+    const leases = KEYS.slice(0, 12).map((key) => `lease:${key}`);
+    await send(...leases.map((key) => `SET ${key} 1 EX 3600`), `WATCH ${leases.join(' ')}`);
+    assert.match(String(await forAll('STRLEN $')), /OOM not enough memory/);
     assert.equal(account.usedBytes, 0);
 
     // A transaction that is alone may exceed the limit of its own account.
     account.parent!.limitBytes = Number.POSITIVE_INFINITY;
     assert.match(String(await forAll('SETRANGE $ 2000 y')), /larger than proposal-bytes-max/);
+    await send(`WATCH ${leases.join(' ')}`);
     assert.deepEqual(await forAll('STRLEN $'), all(VALUE_BYTES));
     assert.deepEqual(await forAll('APPEND $ y'), all(VALUE_BYTES + 1));
     assert.deepEqual(await forAll('PEXPIRE $ 1'), all(1));
@@ -58,6 +69,91 @@ test('concurrent cross-slot transactions take turns if only one fits in memory',
       );
     assert.ok(account.peakBytes > account.limitBytes / 2 && account.peakBytes <= account.limitBytes);
     assert.equal(account.usedBytes, 0);
+  }));
+
+test('small transactions on other keys do not starve one that needs all the memory', ({ mock }) =>
+  withScriptedFailover({ slots: 2, network: SLOW_NETWORK }, async (cluster) => {
+    await cluster.lead(1);
+    const { sim } = cluster;
+    const [large, keys] = [cluster.connect(), KEYS.slice(0, 400)];
+    await large.run(...keys.map((key) => `SETRANGE ${key} 999 x`));
+    // The quota lets all five transactions run at once, but the values of the large one exceed the account.
+    const account = sim.machines[0]!.proc!.memory.transactionValues;
+    account.limitBytes = 5 * 64 * BYTES_PER_KEY_MAX;
+    mock.method(account, 'hasRoom', (bytes: number) => account.usedBytes + bytes <= 300_000);
+    let isDone = false;
+    let smallReplies = 0;
+    for (let number = 0; number < 4; number++) {
+      const own = KEYS.slice(400 + 200 * number, 600 + 200 * number);
+      await large.run(`MSET ${own.map((key) => `${key} 1`).join(' ')}`);
+      const commands = [['MULTI'], ['EXISTS', ...own], ['INCR', own[0]!], ['EXEC']];
+      const request = Buffer.concat(commands.map(encodeCommand));
+      const reply = ({ kind }: Reply): void => {
+        if (kind !== 'array') return;
+        smallReplies++;
+        if (!isDone) connection.send(request);
+      };
+      const connection = sim.connect(1, { reply, closed: () => {} })!;
+      connection.send(request);
+      await cluster.pass(5);
+    }
+    const locking = mock.method(LockSet.prototype, 'acquireAll');
+    const attempts: number[] = [];
+    for (let round = 1; round <= 6; round++) {
+      await cluster.pass(3 * round);
+      locking.mock.resetCalls();
+      const replies = await large.run('MULTI', `EXISTS ${keys.join(' ')}`, 'INCR n', 'EXEC');
+      assert.deepEqual(replies.at(-1), [keys.length, round]);
+      const keyCounts = locking.mock.calls.map((call) =>
+        sumOf([...call.arguments[0].values()], ({ size }) => size),
+      );
+      attempts.push(keyCounts.filter((count) => count > keys.length).length);
+    }
+    assert.equal(maxOf(attempts), 2, `the second attempt runs alone: ${attempts}`);
+    const before = smallReplies;
+    isDone = true;
+    await sim.wait('the small transactions to go on', 5000, () => smallReplies === before + 4);
+  }));
+
+test('cross-slot transactions with few keys take turns if their values might not fit', ({ mock }) =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.lead(1);
+    const { sim } = cluster;
+    sim.machines[0]!.proc!.memory.transactionValues.limitBytes = 3 * 20 * BYTES_PER_KEY_MAX;
+    const clients = Array.from({ length: 10 }, (_, at) => ({
+      ...cluster.connect(),
+      keys: KEYS.slice(20 * at, 20 * (at + 1)),
+    }));
+    const locking = mock.method(LockSet.prototype, 'acquireAll');
+    cluster.clog(1, 2, 3);
+    for (const { send, keys } of clients) send('MULTI', ...keys.map((key) => `INCR ${key}`), 'EXEC');
+    await cluster.pass(50);
+    assert.equal(locking.mock.callCount(), 3);
+    for (const peer of [2, 3]) sim.network.heal(cluster.nodeId(1), cluster.nodeId(peer));
+    for (const { replies, keys } of clients)
+      assert.deepEqual(
+        (await replies()).at(-1),
+        keys.map(() => 1),
+      );
+  }));
+
+test('a transaction aborts if it reads what was written after its watched key had expired', () =>
+  withScriptedFailover({ slots: 2, network: SLOW_NETWORK }, async (cluster) => {
+    await cluster.lead(1);
+    cluster.leaders[0]!.transferLeadershipTo(cluster.nodeId(2));
+    await cluster.pass(100);
+    await cluster.settle();
+    const [watcher, other] = [cluster.connect(), cluster.connect()];
+    const links = 10;
+    await watcher.run(...Array.from({ length: links }, (_, at) => `SET {b}${at} {b}${at + 1}`));
+    await watcher.run('SET a lease PX 100', 'WATCH a');
+    // Each key of the chain costs another attempt.
+    const lastValue = `${"redis.call('get',".repeat(links + 1)}'{b}0'${')'.repeat(links + 1)}`;
+    watcher.send('MULTI', `EVAL return(redis.call('set',KEYS[1],${lastValue})) 1 {a}out`, 'EXEC');
+    while ((await other.run('GET a'))[0] !== null) await cluster.pass(1);
+    await other.run(`SET {b}${links} late`);
+    assert.equal((await watcher.replies()).at(-1), null);
+    assert.deepEqual(await other.run('EXISTS {a}out'), [0]);
   }));
 
 const SCAN_ALL = `EVAL 'local cursor, keys = "0", {}

@@ -48,7 +48,7 @@ import {
   ReadLimitExceeded,
   type TableTxns,
 } from './dist-txn-tables.js';
-import { type Failure, LockSet } from './lock-set.js';
+import { type Failure, LockSet, WATCH_CONFLICT } from './lock-set.js';
 import { MemoryContended, type RecordMemory } from './record-memory.js';
 import { LocksRequired, RowsUnavailable } from './remote-rows-engine.js';
 import { SlotsChanged, WholeSlotReader } from './whole-slot-reader.js';
@@ -110,7 +110,6 @@ const ATTEMPTS_BEFORE_DEADLINE = 8;
 const ATTEMPTS_BEFORE_WRITE_HOLD = 2;
 /** Delay before an attempt is repeated because a slot has changed. */
 const RETRY_DELAY_MS = 5;
-const MEMORY_RETRY_DELAY_MS = 100;
 const ATTEMPTS_PER_RELEASE = 6;
 const KEYS_KEEP_CHANGING = error('TRYAGAIN the keys accessed by the command keep changing');
 const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB read limit');
@@ -163,7 +162,8 @@ export class TxnCoordinator {
       const result = await this.executeCommands().catch(outcomeOfFailure);
       if (this.staleRouteFailure !== undefined) return this.releaseAndReturn(this.staleRouteFailure);
       if (result instanceof MemoryContended) {
-        failure = await this.waitForMemory(attempt);
+        this.locks.releaseAll();
+        failure = await this.lockAll();
         continue;
       }
       if (result !== undefined && 'kind' in result) return this.releaseAndReturn(result);
@@ -194,21 +194,23 @@ export class TxnCoordinator {
     return this.lockAll();
   }
 
-  private async waitForMemory(attempt: number): Promise<Failure | undefined> {
-    const { env, deadlineMs } = this.deps;
-    if (env.monotonicMs() > deadlineMs) return TIMED_OUT;
-    this.locks.releaseAll();
+  private async lockAll(): Promise<Failure | undefined> {
+    const { memory, topology, deadlineMs } = this.deps;
     this.tables.clearCache();
-    await pause(env, MEMORY_RETRY_DELAY_MS * (1 + env.random.below(2 * attempt)));
-    return this.lockAll();
-  }
-
-  private lockAll(): Promise<Failure | undefined> {
-    this.tables.clearCache();
-    const fitsAtOnce = this.deps.memory.acquire(this.requiredLocks);
-    this.fetchesInBatches = this.deps.topology.featureLevel >= LOCK_WITHOUT_RECORDS_LEVEL && !fitsAtOnce;
+    if (!(await memory.acquire(this.requiredLocks, deadlineMs))) return TIMED_OUT;
+    this.fetchesInBatches = topology.featureLevel >= LOCK_WITHOUT_RECORDS_LEVEL && !memory.fitsAtOnce;
     this.timeAndSeed = undefined;
     return this.locks.acquireAll(this.requiredLocks);
+  }
+
+  /**
+   * The slots checked the watched keys when they locked them, but a locked key can still expire. That must not
+   * precede any read of the transaction. A record that was fetched after its lock is subject to its own slot's clock too.
+   */
+  private async checkWatchedExpiry(): Promise<Failure | undefined> {
+    const { deps } = this;
+    if (deps.nowMs() >= firstWatchedExpiryMs(deps.distTxn.watched)) return WATCH_CONFLICT;
+    return this.fetchesInBatches ? this.locks.recheckExpiringWatches() : undefined;
   }
 
   /** A slot that is flushed takes part in the commit even if it has no keys, so it needs an empty lock. */
@@ -236,9 +238,6 @@ export class TxnCoordinator {
     const { env, stateMachine, coordinator, keyspaceEventsEnabled, readInternal, distTxn } = deps;
     if (this.fetchesInBatches) await tables.fetchInBatches(this.requiredLocks, deps.memory);
     this.timeAndSeed ??= { nowMs: deps.nowMs(), seed: env.random.u32() };
-    // The slots checked the watched keys when they locked them, but a locked key can still expire.
-    if (this.timeAndSeed.nowMs >= firstWatchedExpiryMs(distTxn.watched))
-      return { kind: 'rejected', reason: 'watchConflict' };
     this.wholeSlotReader = createWholeSlotReader(
       deps.id,
       deps,
@@ -261,6 +260,8 @@ export class TxnCoordinator {
 
   private async commit({ replies, txns }: ExecutionResult): Promise<Outcome<Reply>> {
     const { coordinator, id } = this.deps;
+    const failure = await this.checkWatchedExpiry();
+    if (failure !== undefined) return this.releaseAndReturn(failure);
     const done = { kind: 'done', replies } as const;
     const writeSets = txns.writeSets(this.deps.proposalBytesMax);
     if (writeSets === undefined) return this.releaseAndReturn({ kind: 'rejected', reason: 'tooLarge' });

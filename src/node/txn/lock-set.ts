@@ -26,6 +26,8 @@ import type { RouteOutcome } from '../routing/route.js';
 
 export type Failure = Exclude<RouteOutcome, { kind: 'done' }>;
 
+export const WATCH_CONFLICT = { kind: 'rejected', reason: 'watchConflict' } as const;
+
 export interface LockSetDeps {
   readonly watched: readonly Watched[];
   /** Returns true if the transaction fetches the records itself, once it has the locks. */
@@ -98,6 +100,15 @@ export class LockSet {
     return false;
   }
 
+  /** Has the slots check their expiring watched keys again, with a request that locks no further keys. */
+  async recheckExpiringWatches(): Promise<Failure | undefined> {
+    const expiring = this.deps.watched.filter((item) => Number.isFinite(firstWatchedExpiryMs([item])));
+    const emptyLocks = new Map(expiring.map(({ groupId }) => [groupId, new Map()]));
+    const failure = (await this.tryAcquireInParallel([...emptyLocks])).find((each) => each !== undefined);
+    // A request for the whole slot is waiting for this transaction, so the check cannot wait in turn.
+    return failure !== undefined && isBusy(failure) ? WATCH_CONFLICT : failure;
+  }
+
   /**
    * Releases all locks, including those whose request had an unknown outcome. If a release is lost, the
    * slot's leader clears the lock later (`node/txn/orphan-locks.ts`).
@@ -116,8 +127,7 @@ export class LockSet {
     const watched = this.deps.watched.filter((item) => item.groupId === groupId);
     const keysIn = (mode: LockMode): readonly Buffer[] =>
       [...lock].flatMap(([name, keyMode]) => (keyMode === mode ? [fromKeyName(name)] : []));
-    // A later fetch could miss a watched key that has expired on this slot's clock, but not yet on the coordinator's.
-    const omitsRecords = this.deps.omitsRecords() && !Number.isFinite(firstWatchedExpiryMs(watched));
+    const omitsRecords = this.deps.omitsRecords();
     const command: LockCommand = {
       ...{ kind: 'lock', txnId: this.txnId, waits },
       ...{ exclusive: keysIn('exclusive'), shared: keysIn('shared') },
