@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RecordMemory } from '../../src/node/txn/record-memory.js';
-import { Semaphore } from '../../src/runtime/semaphore.js';
 import { simulateEverything } from '../sim/everything-scenario.js';
 import { fullPlan } from './plan.js';
 
@@ -12,22 +11,10 @@ const TWO_KEYS = new Map([[0, new Map(['a', 'b'].map((name) => [name, 'shared' a
 for (let seed = 1; seed <= SEEDS; seed++)
   test(`seed ${seed}`, async ({ mock }) => {
     const { acquire } = RecordMemory.prototype;
-    mock.method(
-      RecordMemory.prototype,
-      'acquire',
-      async function (this: RecordMemory, _: unknown, deadlineMs: number) {
-        const isGranted = await acquire.call(this, TWO_KEYS, deadlineMs);
-        this.fitsAtOnce = false;
-        return isGranted;
-      },
-    );
-    // With room for three transactions, the others wait for their turn.
-    if (seed % 2 === 0) {
-      const { tryAcquire } = Semaphore.prototype;
-      mock.method(Semaphore.prototype, 'tryAcquire', function (this: Semaphore, units: number) {
-        return tryAcquire.call(Object.assign(this, { capacity: () => 6 }), units);
-      });
-    }
+    mock.method(RecordMemory.prototype, 'acquire', function (this: RecordMemory) {
+      acquire.call(this, TWO_KEYS);
+      return false;
+    });
     const charge = mock.method(RecordMemory.prototype, 'charge');
     await simulateEverything(fullPlan(seed));
     assert.ok(charge.mock.callCount() > 0);

@@ -14,7 +14,7 @@ import { TxnCoordinator } from '../../src/node/txn/coordinator.js';
 import { DistTxnQueue, type QueuedDistTxn } from '../../src/node/txn/dist-txn-queue.js';
 import { OptimisticRead } from '../../src/node/txn/optimistic-read.js';
 import { OrphanLocks } from '../../src/node/txn/orphan-locks.js';
-import { RecordMemory, RecordQuota } from '../../src/node/txn/record-memory.js';
+import { RecordMemory } from '../../src/node/txn/record-memory.js';
 import { array, bulk, NULL, OK } from '../../src/resp/reply.js';
 import { MemoryAccount } from '../../src/runtime/memory/account.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
@@ -42,7 +42,7 @@ test('a read-only transaction is rejected if a new coordinator leader may have r
   const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   const outcomeOf = (coordinatorOutcome: RouteOutcome): Promise<unknown> =>
     new TxnCoordinator({
-      memory: new RecordMemory(new RecordQuota(env, new MemoryAccount('transactions'))),
+      memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
       proposalBytesMax: 1 << 20,
       ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
       accessHistories: { of: () => undefined },
@@ -79,7 +79,7 @@ test('a slot checks an expiring watched key again if its record was fetched afte
   const conflict = { kind: 'rejected', reason: 'watchConflict' } as const;
   let isExpired = false;
   const outcome = await new TxnCoordinator({
-    memory: new RecordMemory(new RecordQuota(env, new MemoryAccount('transactions'))),
+    memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
     proposalBytesMax: 1 << 20,
     ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, distTxn },
     topology: new TopologyView({ ...topology.topology, featureLevel: FEATURE_LEVEL }),
@@ -109,8 +109,7 @@ test('an optimistic read of two slots reads the coordinator, then the other slot
   });
   const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   const result = await new OptimisticRead({
-    deadlineMs: 1000,
-    memory: new RecordMemory(new RecordQuota(env, new MemoryAccount('transactions'))),
+    memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
     accessHistories: { of: () => undefined },
     ...{
       env,
@@ -150,7 +149,7 @@ test('a key whose slot differs from the declared locks is locked and written in 
   const merged = table(0, 'default', 1);
   const changed: [groupId: number, keys: number][] = [];
   const outcome = await new TxnCoordinator({
-    memory: new RecordMemory(new RecordQuota(env, new MemoryAccount('transactions'))),
+    memory: new RecordMemory(new MemoryAccount('transactions'), { keys: 0 }),
     proposalBytesMax: 1 << 20,
     ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
     accessHistories: { of: () => undefined },

@@ -2,13 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LockSet } from '../../src/node/txn/lock-set.js';
-import type { Reply } from '../../src/resp/reply.js';
+import { RemoteRowsEngine } from '../../src/node/txn/remote-rows-engine.js';
 import { seededRandom } from '../../src/runtime/random.js';
-import { maxOf, sumOf } from '../../src/util/lists.js';
 import { type Pipeline, withPipeline } from '../search/client.js';
 import { FAULT_FREE_SCENARIO } from './crash-script.js';
 import { withScriptedFailover } from './scripted-failover.js';
-import { encodeCommand } from './workload.js';
 
 const VALUE_BYTES = 600;
 const BYTES_PER_KEY_MAX = 3 * 65_536;
@@ -71,70 +69,50 @@ test('concurrent cross-slot transactions take turns if only one fits in memory',
     assert.equal(account.usedBytes, 0);
   }));
 
-test('small transactions on other keys do not starve one that needs all the memory', ({ mock }) =>
-  withScriptedFailover({ slots: 2, network: SLOW_NETWORK }, async (cluster) => {
-    await cluster.lead(1);
-    const { sim } = cluster;
-    const [large, keys] = [cluster.connect(), KEYS.slice(0, 400)];
-    await large.run(...keys.map((key) => `SETRANGE ${key} 999 x`));
-    // The quota lets all five transactions run at once, but the values of the large one exceed the account.
+test('a transaction may exceed the limit while others hold little memory', () =>
+  withPipeline(2, async (send, sim) => {
     const account = sim.machines[0]!.proc!.memory.transactionValues;
-    account.limitBytes = 5 * 64 * BYTES_PER_KEY_MAX;
-    mock.method(account, 'hasRoom', (bytes: number) => account.usedBytes + bytes <= 300_000);
-    let isDone = false;
-    let smallReplies = 0;
-    for (let number = 0; number < 4; number++) {
-      const own = KEYS.slice(400 + 200 * number, 600 + 200 * number);
-      await large.run(`MSET ${own.map((key) => `${key} 1`).join(' ')}`);
-      const commands = [['MULTI'], ['EXISTS', ...own], ['INCR', own[0]!], ['EXEC']];
-      const request = Buffer.concat(commands.map(encodeCommand));
-      const reply = ({ kind }: Reply): void => {
-        if (kind !== 'array') return;
-        smallReplies++;
-        if (!isDone) connection.send(request);
-      };
-      const connection = sim.connect(1, { reply, closed: () => {} })!;
-      connection.send(request);
-      await cluster.pass(5);
-    }
-    const locking = mock.method(LockSet.prototype, 'acquireAll');
-    const attempts: number[] = [];
-    for (let round = 1; round <= 6; round++) {
-      await cluster.pass(3 * round);
-      locking.mock.resetCalls();
-      const replies = await large.run('MULTI', `EXISTS ${keys.join(' ')}`, 'INCR n', 'EXEC');
-      assert.deepEqual(replies.at(-1), [keys.length, round]);
-      const keyCounts = locking.mock.calls.map((call) =>
-        sumOf([...call.arguments[0].values()], ({ size }) => size),
-      );
-      attempts.push(keyCounts.filter((count) => count > keys.length).length);
-    }
-    assert.equal(maxOf(attempts), 2, `the second attempt runs alone: ${attempts}`);
-    const before = smallReplies;
-    isDone = true;
-    await sim.wait('the small transactions to go on', 5000, () => smallReplies === before + 4);
+    const keys = KEYS.slice(0, 400);
+    await send(...keys.map((key) => `SETRANGE ${key} 999 x`));
+    account.limitBytes = 300_000;
+    account.add(account.guaranteedBytes - 1);
+    assert.deepEqual(await exec(send, [`EXISTS ${keys.join(' ')}`, 'INCR n']), [keys.length, 1]);
   }));
 
-test('cross-slot transactions with few keys take turns if their values might not fit', ({ mock }) =>
+for (const [valueBytes, batches] of [
+  [10, [8, 16, 32, 4]],
+  [20_000, [8, 8, 8, 8, 8, 8, 8, 4]],
+] as const)
+  test(`without a share of the quota, values of ${valueBytes} bytes are fetched ${batches} at a time`, ({
+    mock,
+  }) =>
+    withPipeline(2, async (send, sim) => {
+      const account = sim.machines[0]!.proc!.memory.transactionValues;
+      const keys = KEYS.slice(0, 60);
+      await send(...keys.map((key) => `SET ${key} ${'x'.repeat(valueBytes)}`));
+      account.limitBytes = 100_000;
+      const reads = mock.method(RemoteRowsEngine.prototype, 'getMany');
+      assert.deepEqual(await exec(send, [`DEL ${keys.join(' ')}`]), [keys.length]);
+      assert.deepEqual(
+        reads.mock.calls.slice(0, batches.length).map((call) => call.arguments[0].length),
+        batches,
+      );
+      assert.ok(account.peakBytes > 3 * keys.length * valueBytes);
+    }));
+
+test('transactions that wait for a slot do not delay those on other keys, even if they hold the whole quota', ({
+  mock,
+}) =>
   withScriptedFailover({ slots: 2 }, async (cluster) => {
     await cluster.lead(1);
-    const { sim } = cluster;
-    sim.machines[0]!.proc!.memory.transactionValues.limitBytes = 3 * 20 * BYTES_PER_KEY_MAX;
-    const clients = Array.from({ length: 10 }, (_, at) => ({
-      ...cluster.connect(),
-      keys: KEYS.slice(20 * at, 20 * (at + 1)),
-    }));
-    const locking = mock.method(LockSet.prototype, 'acquireAll');
-    cluster.clog(1, 2, 3);
-    for (const { send, keys } of clients) send('MULTI', ...keys.map((key) => `INCR ${key}`), 'EXEC');
-    await cluster.pass(50);
-    assert.equal(locking.mock.callCount(), 3);
-    for (const peer of [2, 3]) sim.network.heal(cluster.nodeId(1), cluster.nodeId(peer));
-    for (const { replies, keys } of clients)
-      assert.deepEqual(
-        (await replies()).at(-1),
-        keys.map(() => 1),
-      );
+    cluster.sim.machines[0]!.proc!.memory.transactionValues.limitBytes = 40 * BYTES_PER_KEY_MAX;
+    const transaction = (keys: readonly string[]) => ['MULTI', `DEL ${keys.join(' ')}`, 'EXEC'];
+    const stalled = mock.method(LockSet.prototype, 'acquireAll', () => new Promise(() => {}));
+    for (let at = 0; at < 100; at += 20) cluster.connect().send(...transaction(KEYS.slice(at, at + 20)));
+    await cluster.pass(20);
+    assert.equal(stalled.mock.callCount(), 5);
+    stalled.mock.restore();
+    assert.deepEqual((await cluster.connect().run(...transaction(KEYS.slice(100, 170)))).at(-1), [0]);
   }));
 
 test('a transaction aborts if it reads what was written after its watched key had expired', () =>
@@ -154,6 +132,21 @@ test('a transaction aborts if it reads what was written after its watched key ha
     await other.run(`SET {b}${links} late`);
     assert.equal((await watcher.replies()).at(-1), null);
     assert.deepEqual(await other.run('EXISTS {a}out'), [0]);
+  }));
+
+test('a large transaction with an expiring watched key commits while a script waits for its locks', () =>
+  withScriptedFailover({ slots: 1, network: SLOW_NETWORK }, async (cluster) => {
+    const [watcher, other] = [cluster.connect(), cluster.connect()];
+    await watcher.run('SET lease 1 EX 3600', 'SELECT 1', 'SET n 0', 'SELECT 0');
+    await cluster.lead(1);
+    await watcher.run('WATCH lease');
+    watcher.send('MULTI', `EXISTS ${KEYS.join(' ')}`, 'SELECT 1', 'INCR n', 'EXEC');
+    await cluster.sim.wait('the locks', 1000, () =>
+      cluster.leaders.some(({ state }) => !state.locks.isEmpty),
+    );
+    // In a table with one slot, a script waits for all locks, and no new lock is granted in the meantime.
+    assert.deepEqual(await other.run("EVAL return(redis.call('incr',KEYS[1])) 1 unrelated"), [1]);
+    assert.deepEqual((await watcher.replies()).at(-1), [0, 'OK', 1]);
   }));
 
 const SCAN_ALL = `EVAL 'local cursor, keys = "0", {}

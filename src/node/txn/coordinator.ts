@@ -48,7 +48,7 @@ import {
   ReadLimitExceeded,
   type TableTxns,
 } from './dist-txn-tables.js';
-import { type Failure, LockSet, WATCH_CONFLICT } from './lock-set.js';
+import { type Failure, LockSet } from './lock-set.js';
 import { MemoryContended, type RecordMemory } from './record-memory.js';
 import { LocksRequired, RowsUnavailable } from './remote-rows-engine.js';
 import { SlotsChanged, WholeSlotReader } from './whole-slot-reader.js';
@@ -110,6 +110,7 @@ const ATTEMPTS_BEFORE_DEADLINE = 8;
 const ATTEMPTS_BEFORE_WRITE_HOLD = 2;
 /** Delay before an attempt is repeated because a slot has changed. */
 const RETRY_DELAY_MS = 5;
+const MEMORY_RETRY_DELAY_MS = 100;
 const ATTEMPTS_PER_RELEASE = 6;
 const KEYS_KEEP_CHANGING = error('TRYAGAIN the keys accessed by the command keep changing');
 const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB read limit');
@@ -162,8 +163,7 @@ export class TxnCoordinator {
       const result = await this.executeCommands().catch(outcomeOfFailure);
       if (this.staleRouteFailure !== undefined) return this.releaseAndReturn(this.staleRouteFailure);
       if (result instanceof MemoryContended) {
-        this.locks.releaseAll();
-        failure = await this.lockAll();
+        failure = await this.waitForMemory(attempt);
         continue;
       }
       if (result !== undefined && 'kind' in result) return this.releaseAndReturn(result);
@@ -194,11 +194,19 @@ export class TxnCoordinator {
     return this.lockAll();
   }
 
-  private async lockAll(): Promise<Failure | undefined> {
-    const { memory, topology, deadlineMs } = this.deps;
+  private async waitForMemory(attempt: number): Promise<Failure | undefined> {
+    const { env, deadlineMs } = this.deps;
+    if (env.monotonicMs() > deadlineMs) return TIMED_OUT;
+    this.locks.releaseAll();
     this.tables.clearCache();
-    if (!(await memory.acquire(this.requiredLocks, deadlineMs))) return TIMED_OUT;
-    this.fetchesInBatches = topology.featureLevel >= LOCK_WITHOUT_RECORDS_LEVEL && !memory.fitsAtOnce;
+    await pause(env, MEMORY_RETRY_DELAY_MS * (1 + env.random.below(2 * attempt)));
+    return this.lockAll();
+  }
+
+  private lockAll(): Promise<Failure | undefined> {
+    this.tables.clearCache();
+    const fitsAtOnce = this.deps.memory.acquire(this.requiredLocks);
+    this.fetchesInBatches = this.deps.topology.featureLevel >= LOCK_WITHOUT_RECORDS_LEVEL && !fitsAtOnce;
     this.timeAndSeed = undefined;
     return this.locks.acquireAll(this.requiredLocks);
   }
@@ -209,7 +217,9 @@ export class TxnCoordinator {
    */
   private async checkWatchedExpiry(): Promise<Failure | undefined> {
     const { deps } = this;
-    if (deps.nowMs() >= firstWatchedExpiryMs(deps.distTxn.watched)) return WATCH_CONFLICT;
+    const expiryMs = firstWatchedExpiryMs(deps.distTxn.watched);
+    if (expiryMs === Number.POSITIVE_INFINITY) return undefined;
+    if (deps.nowMs() >= expiryMs) return { kind: 'rejected', reason: 'watchConflict' };
     return this.fetchesInBatches ? this.locks.recheckExpiringWatches() : undefined;
   }
 

@@ -43,7 +43,7 @@ import { publishNotices, TxnCoordinator, type TxnCoordinatorDeps, toRejection } 
 import { DistTxnQueue, type QueuedDistTxn } from './dist-txn-queue.js';
 import { OptimisticRead } from './optimistic-read.js';
 import { OrphanLocks, SWEEP_INTERVAL_MS } from './orphan-locks.js';
-import { RecordMemory, RecordQuota } from './record-memory.js';
+import { RecordMemory, type RecordTotals } from './record-memory.js';
 import { checkSpace } from './space-check.js';
 import { formatTxnId, isGroupOfTxnGone, spansTables } from './txn-id.js';
 
@@ -107,7 +107,7 @@ export class DistTxnManager implements DistTxnDriver {
   private readonly readOnlyFastPath = new ReadOnlyFastPath();
   /** The SCAN cursors that span slots. No group has the id 0, so a SCAN outside a transaction starts over at one. */
   private readonly cursors = new ScanCursors(0);
-  private readonly recordQuota: RecordQuota;
+  private readonly recordTotals: RecordTotals = { keys: 0 };
   private readonly resolver: CommitResolver;
   private readonly orphans: OrphanLocks;
   private timer: Timer | undefined;
@@ -116,7 +116,6 @@ export class DistTxnManager implements DistTxnDriver {
 
   constructor(private readonly deps: DistTxnManagerDeps) {
     const { env, replicas, node } = deps;
-    this.recordQuota = new RecordQuota(env, env.memory.transactionValues);
     let sessionQueue: SessionQueue | undefined;
     const session = (): SessionQueue => {
       sessionQueue ??= new SessionQueue(node.router, `${node.incarnation}:units`);
@@ -393,7 +392,7 @@ export class DistTxnManager implements DistTxnDriver {
     return {
       ...{ sender, env, stateMachine: node.view.costs.instrument(stateMachine) },
       ...{ id, coordinator, topology, distTxn, locks, deadlineMs },
-      memory: new RecordMemory(this.recordQuota),
+      memory: new RecordMemory(env.memory.transactionValues, this.recordTotals),
       proposalBytesMax: slot.settings.raft.proposalBytesMax,
       nowMs: () => slot.clock.nowMs(),
       readInternal: (name) => slot.state.internal.get(name),

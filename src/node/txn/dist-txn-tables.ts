@@ -98,7 +98,9 @@ export class DistTxnTables {
       if (table === undefined) continue;
       const names = groups.flatMap(([, lock]) => [...lock.keys()]);
       const rowOf = (name: string): Buffer => keyInState(0, rowName(fromKeyName(name), isByRange(table)));
-      for (const batch of chunk(names, memory.shareKeys)) {
+      for (let at = 0; at < names.length; ) {
+        const batch = names.slice(at, at + memory.batchKeys);
+        at += batch.length;
         this.batchBytes = 0;
         await this.getEngine(table.tableId).getMany(batch.map(rowOf));
         memory.charge(this.batchBytes);

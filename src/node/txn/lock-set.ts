@@ -26,8 +26,6 @@ import type { RouteOutcome } from '../routing/route.js';
 
 export type Failure = Exclude<RouteOutcome, { kind: 'done' }>;
 
-export const WATCH_CONFLICT = { kind: 'rejected', reason: 'watchConflict' } as const;
-
 export interface LockSetDeps {
   readonly watched: readonly Watched[];
   /** Returns true if the transaction fetches the records itself, once it has the locks. */
@@ -100,13 +98,15 @@ export class LockSet {
     return false;
   }
 
-  /** Has the slots check their expiring watched keys again, with a request that locks no further keys. */
+  /**
+   * Has the slots check their expiring watched keys again. The requests lock no further keys, so they never wait for
+   * another transaction.
+   */
   async recheckExpiringWatches(): Promise<Failure | undefined> {
     const expiring = this.deps.watched.filter((item) => Number.isFinite(firstWatchedExpiryMs([item])));
-    const emptyLocks = new Map(expiring.map(({ groupId }) => [groupId, new Map()]));
-    const failure = (await this.tryAcquireInParallel([...emptyLocks])).find((each) => each !== undefined);
-    // A request for the whole slot is waiting for this transaction, so the check cannot wait in turn.
-    return failure !== undefined && isBusy(failure) ? WATCH_CONFLICT : failure;
+    const groupIds = [...new Set(expiring.map(({ groupId }) => groupId))];
+    const failures = await Promise.all(groupIds.map((groupId) => this.lock(groupId, new Map(), true)));
+    return failures.find((failure) => failure !== undefined);
   }
 
   /**

@@ -33,7 +33,6 @@ export type OptimisticReadDeps = Pick<
   | 'distTxn'
   | 'locks'
   | 'memory'
-  | 'deadlineMs'
   | 'nowMs'
   | 'readInternal'
   | 'cursorsOf'
@@ -83,8 +82,6 @@ export class OptimisticRead {
 
   async run(): Promise<ReadOutcome> {
     const { env, stateMachine, coordinator, keyspaceEventsEnabled, readInternal, distTxn, locks } = this.deps;
-    if (!(await this.deps.memory.acquire(locks, this.deps.deadlineMs)))
-      return { kind: 'rejected', reason: 'timeout' };
     const nowMs = this.deps.nowMs();
     const { featureLevel } = this.deps.topology;
     const executorDeps = {
@@ -134,7 +131,7 @@ export class OptimisticRead {
    */
   private async readAllDeclaredKeys(locks: LocksByGroup): Promise<void> {
     const { coordinator, memory } = this.deps;
-    if (!memory.fitsAtOnce) return this.tables.fetchInBatches(locks, memory);
+    if (!memory.acquire(locks)) return this.tables.fetchInBatches(locks, memory);
     const coordinatorLock = locks.get(coordinator);
     const others = [...locks].filter(([groupId]) => groupId !== coordinator);
     if (others.length === 1 && coordinatorLock !== undefined)

@@ -173,7 +173,7 @@ export class LockQueue<R> {
    * 2. Internal commands other than `lock` and `readKeys` always pass.
    * 3. A request waits behind any waiting request of its session.
    * 4. A transaction gets no first lock here while a split, a merge or a backward step of the slot's clock is
-   *    pending.
+   *    pending. If it has a lock, its request for no further keys passes.
    * 5. A read waits only for locks. A write also waits during another transaction's `pause`, and a lock
    *    request also waits for keys that earlier requests have reserved.
    */
@@ -184,9 +184,11 @@ export class LockQueue<R> {
     entry.newestLock ??= this.locks.newestOrdinal;
     if (lockRequest === undefined && ignoresLocks(body)) return true;
     if (this.sessions.has(session)) return false;
-    const isClosed = this.isClosed || this.slot.clock.isAhead;
-    if (lockRequest !== undefined && isClosed && !this.locks.hasLockHolder(lockRequest.command.txnId))
-      return false;
+    if (lockRequest !== undefined) {
+      const hasLock = this.locks.hasLockHolder(lockRequest.command.txnId);
+      if (!hasLock && (this.isClosed || this.slot.clock.isAhead)) return false;
+      if (hasLock && lockRequest.lock.size === 0) return true;
+    }
     if (kind === 'read') return !this.isReadBlocked(body, entry.newestLock) && !this.willBlockRead(body);
     if (this.pause !== undefined && this.pause.txnId !== lockRequest?.command.txnId) return false;
     if (lockRequest !== undefined && this.conflictsWithReservation(lockRequest)) return false;
