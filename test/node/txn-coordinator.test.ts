@@ -67,6 +67,20 @@ test('a read-only transaction is rejected if a new coordinator leader may have r
   assert.deepEqual(await outcomeOf(rejected), rejected);
 });
 
+test('a transaction fetches larger batches once the quota is free again', () => {
+  const [account, totals] = [new MemoryAccount('transactions', undefined, 200 * 3 * 65_536), { keys: 0 }];
+  const locks = new Map([[0, new Map(Array.from({ length: 500 }, (_, at) => [`${at}`, 'shared' as const]))]]);
+  const [first, second] = [new RecordMemory(account, totals), new RecordMemory(account, totals)];
+  for (const memory of [first, second]) memory.acquire(locks);
+  second.charge(100_000);
+  assert.deepEqual([first.batchKeys, second.batchKeys], [200, 8]);
+  first.release();
+  second.charge(100_000);
+  assert.equal(second.batchKeys, 200);
+  second.release();
+  assert.deepEqual([totals.keys, account.usedBytes], [0, 0]);
+});
+
 test('a slot checks an expiring watched key again if its record was fetched after the lock', async () => {
   const keys = Array.from({ length: 2000 }, (_, at) => Buffer.from(`key${at}`));
   const groupId = TABLE.groups[1]!.groupId;

@@ -100,19 +100,23 @@ for (const [valueBytes, batches] of [
       assert.ok(account.peakBytes > 3 * keys.length * valueBytes);
     }));
 
-test('transactions that wait for a slot do not delay those on other keys, even if they hold the whole quota', ({
+test('transactions that wait for a slot do not delay small ones, even if they hold all the memory', ({
   mock,
 }) =>
   withScriptedFailover({ slots: 2 }, async (cluster) => {
     await cluster.lead(1);
-    cluster.sim.machines[0]!.proc!.memory.transactionValues.limitBytes = 40 * BYTES_PER_KEY_MAX;
-    const transaction = (keys: readonly string[]) => ['MULTI', `DEL ${keys.join(' ')}`, 'EXEC'];
+    const account = cluster.sim.machines[0]!.proc!.memory.transactionValues;
+    account.limitBytes = 40 * BYTES_PER_KEY_MAX;
+    account.add(account.limitBytes);
+    const [client, keys] = [cluster.connect(), KEYS.slice(100, 170)];
+    await client.run(...keys.map((key) => `SET ${key} 1`));
+    const transaction = (names: readonly string[]) => ['MULTI', `DEL ${names.join(' ')}`, 'EXEC'];
     const stalled = mock.method(LockSet.prototype, 'acquireAll', () => new Promise(() => {}));
     for (let at = 0; at < 100; at += 20) cluster.connect().send(...transaction(KEYS.slice(at, at + 20)));
     await cluster.pass(20);
     assert.equal(stalled.mock.callCount(), 5);
     stalled.mock.restore();
-    assert.deepEqual((await cluster.connect().run(...transaction(KEYS.slice(100, 170)))).at(-1), [0]);
+    assert.deepEqual((await client.run(...transaction(keys))).at(-1), [keys.length]);
   }));
 
 test('a transaction aborts if it reads what was written after its watched key had expired', () =>
@@ -147,6 +151,30 @@ test('a large transaction with an expiring watched key commits while a script wa
     // In a table with one slot, a script waits for all locks, and no new lock is granted in the meantime.
     assert.deepEqual(await other.run("EVAL return(redis.call('incr',KEYS[1])) 1 unrelated"), [1]);
     assert.deepEqual((await watcher.replies()).at(-1), [0, 'OK', 1]);
+  }));
+
+test('a read that follows a write, which a large watching transaction has missed, sees that transaction', () =>
+  withScriptedFailover({ slots: 2, network: SLOW_NETWORK }, async (cluster) => {
+    await cluster.lead(1);
+    const [watcher, other] = [cluster.connect(), cluster.connect()];
+    await watcher.run('SET {b}lease 1 EX 3600');
+    cluster.leaders.find(({ state }) => state.find('{b}lease'))!.transferLeadershipTo(cluster.nodeId(2));
+    await cluster.pass(100);
+    await cluster.settle();
+    const keys = KEYS.slice(0, 1100).map((key) => `{a}${key}`);
+    const missed: number[] = [];
+    for (let round = 1; round <= 14; round++) {
+      await watcher.run('DEL {a}new', 'WATCH {b}lease');
+      watcher.send('MULTI', `EXISTS ${keys.join(' ')}`, 'KEYS *new', `SET {b}x ${round}`, 'EXEC');
+      await cluster.pass(5 * round);
+      await other.run('SET {a}new 1');
+      const [value] = await other.run('GET {b}x');
+      const [, listed] = (await watcher.replies()).at(-1) as [number, string[]];
+      if (listed.length > 0) continue;
+      missed.push(round);
+      assert.equal(value, `${round}`);
+    }
+    assert.ok(missed.length > 0);
   }));
 
 const SCAN_ALL = `EVAL 'local cursor, keys = "0", {}

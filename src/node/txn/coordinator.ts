@@ -169,6 +169,9 @@ export class TxnCoordinator {
       if (result !== undefined && 'kind' in result) return this.releaseAndReturn(result);
       const additionalLocks = this.findMissingLocks(result);
       const hasAllLocks = result !== undefined && additionalLocks.size === 0;
+      // The check may send a lock request, and all of those must precede the validation.
+      if (hasAllLocks) failure = await this.checkWatchedExpiry();
+      if (failure !== undefined) break;
       if (hasAllLocks && (await this.wholeSlotReader?.validate()) !== false) return this.commit(result);
       if (attempt > ATTEMPTS_BEFORE_DEADLINE && this.deps.env.monotonicMs() > this.deps.deadlineMs)
         return this.releaseAndReturn(singleReply(KEYS_KEEP_CHANGING));
@@ -270,8 +273,6 @@ export class TxnCoordinator {
 
   private async commit({ replies, txns }: ExecutionResult): Promise<Outcome<Reply>> {
     const { coordinator, id } = this.deps;
-    const failure = await this.checkWatchedExpiry();
-    if (failure !== undefined) return this.releaseAndReturn(failure);
     const done = { kind: 'done', replies } as const;
     const writeSets = txns.writeSets(this.deps.proposalBytesMax);
     if (writeSets === undefined) return this.releaseAndReturn({ kind: 'rejected', reason: 'tooLarge' });

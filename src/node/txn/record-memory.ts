@@ -33,6 +33,7 @@ export class RecordMemory {
   /** The number of keys that the transaction may fetch next. */
   batchKeys = 0;
   private shareKeys = 0;
+  private keyCount = 0;
   private readonly reservation: Reservation;
 
   constructor(
@@ -45,12 +46,18 @@ export class RecordMemory {
   /** Starts over with a new share. Returns true if it covers all the keys. */
   acquire(locks: LocksByGroup): boolean {
     this.release();
-    const keys = sumOf([...locks.values()], ({ size }) => size);
-    const available = Math.floor(this.account.limitBytes / BYTES_PER_KEY_MAX) - this.totals.keys;
-    this.shareKeys = Math.min(keys, SHARE_KEYS.max, Math.max(SHARE_KEYS.min, available));
-    this.totals.keys += this.shareKeys;
+    this.keyCount = sumOf([...locks.values()], ({ size }) => size);
+    this.growShare();
     this.batchKeys = this.shareKeys;
-    return this.shareKeys === keys;
+    return this.shareKeys === this.keyCount;
+  }
+
+  private growShare(): void {
+    const available = Math.floor(this.account.limitBytes / BYTES_PER_KEY_MAX) - this.totals.keys;
+    const granted = Math.max(SHARE_KEYS.min, this.shareKeys + Math.max(0, available));
+    const shareKeys = Math.min(this.keyCount, SHARE_KEYS.max, granted);
+    this.totals.keys += shareKeys - this.shareKeys;
+    this.shareKeys = shareKeys;
   }
 
   /**
@@ -60,7 +67,8 @@ export class RecordMemory {
   charge(recordBytes: number): void {
     const { account, reservation } = this;
     const bytes = COPIES_PER_RECORD * recordBytes;
-    if (bytes > 0 && !account.hasRoom(bytes)) {
+    const isSmall = reservation.bytes + bytes <= COPIES_PER_RECORD * SMALL_BYTES;
+    if (bytes > 0 && !isSmall && !account.hasRoom(bytes)) {
       if (!account.admits(bytes, reservation.bytes)) {
         // Releasing at once lets another transaction of the same event loop iteration go on.
         this.release();
@@ -69,6 +77,7 @@ export class RecordMemory {
       if (!account.parent?.hasRoom(bytes)) throw new OutOfMemory(account.reject());
     }
     reservation.resize(reservation.bytes + bytes);
+    this.growShare();
     const grown = recordBytes <= SMALL_BYTES ? Math.min(2 * this.batchKeys, SMALL_RECORDS_BATCH_KEYS) : 0;
     this.batchKeys = Math.max(this.shareKeys, grown);
   }
