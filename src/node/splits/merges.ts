@@ -21,6 +21,7 @@ import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { areAdjacent, contains, joinIntervals } from '../../slot/model/position.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import { listTxnRecords } from '../../slot/txn/txn-records.js';
+import { invariant } from '../../util/assert.js';
 import type { NodeSlot } from '../node-slot.js';
 import { hasCaughtUp } from '../topology/membership-plan.js';
 import { isRebuildingIndexes } from './index-preparation.js';
@@ -171,6 +172,10 @@ function hasNoTxnRecords({ state }: NodeSlot): boolean {
 }
 
 function createMergeCommand(slot: NodeSlot, source: NodeSlot): InternalCommand {
+  // Every replica of the target would wait in vain for the source's rows, and be quarantined.
+  invariant(source.state.ownership.isMergingAway, 'the source of a merge is not waiting to be merged', {
+    groupId: source.descriptor.groupId,
+  });
   // The source's keys must expire neither earlier nor later than they would have in the source.
   slot.clock.observe(source.clock.lastStampMs);
   const [targetRecords, sourceRecords] = [slot.state.ownership, source.state.ownership];

@@ -79,8 +79,9 @@ export function contains(outer: Interval, inner: Interval): boolean {
   return !isBefore(inner.from, outer.from) && !isBefore(outer.to, inner.to);
 }
 
+/** An empty interval, such as that of a slot that has been merged into another, is adjacent to none. */
 export function areAdjacent(a: Interval, b: Interval): boolean {
-  return a.to === b.from || b.to === a.from;
+  return !isEmptyInterval(a) && !isEmptyInterval(b) && (a.to === b.from || b.to === a.from);
 }
 
 export function intersectIntervals(a: Interval, b: Interval): Interval {

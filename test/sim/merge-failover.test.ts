@@ -1,0 +1,67 @@
+/** Tests merges that a new leader resumes, with the source on either side of the target. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { NodeSlot } from '../../src/node/node-slot.js';
+import { LeadershipGuard } from '../../src/node/splits/leadership-guard.js';
+import { runMerge } from '../../src/node/splits/merges.js';
+import { type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
+
+const WAIT_MS_MAX = 20_000;
+const KEYS = Array.from({ length: 30 }, (_, at) => `key${at}`);
+/** After slot 0 of two has been split, the slots are ordered 0, 2, 1. Slot 2 is the source of both merges. */
+const MERGED_SLOT = { right: 0, left: 2 };
+
+type Step = 'expectedSource' | 'mergeTarget' | 'mergeSource';
+
+/** Starts a merge on the last machine, calls `disturb` with the slot that has reached the step, and checks the result. */
+function mergeWith(
+  machines: number,
+  slot: number,
+  step: Step,
+  disturb: (cluster: ScriptedFailover, reached: NodeSlot) => Promise<void>,
+): Promise<void> {
+  return withScriptedFailover({ machines, replicas: machines, slots: 2 }, async (cluster) => {
+    const { sim } = cluster;
+    const { scheduler } = sim;
+    const { operations } = sim.placement.pm!.manager;
+    const hasSlots = (slots: number) => (): boolean => sim.placement.topology!.tables[0]!.slots === slots;
+    await cluster.connect().run(...KEYS.map((key) => `SET ${key} ${key}`));
+    operations.splitSlot('default', 0).catch((reason) => scheduler.fail(reason));
+    await sim.wait('the split', WAIT_MS_MAX, hasSlots(3));
+    await cluster.lead(machines);
+
+    operations.mergeSlot('default', slot).catch((reason) => scheduler.fail(reason));
+    const findReached = () => cluster.leaders.find(({ state }) => state.ownership[step] !== undefined);
+    assert.ok(
+      await scheduler.runUntil(scheduler.nowUs + WAIT_MS_MAX * 1000, () => findReached() !== undefined),
+    );
+    await disturb(cluster, findReached()!);
+    await sim.wait('the merge', WAIT_MS_MAX, hasSlots(2));
+    assert.deepEqual(await cluster.connect().run(`MGET ${KEYS.join(' ')}`), [KEYS]);
+  });
+}
+
+for (const machines of [1, 3])
+  for (const [side, slot] of Object.entries(MERGED_SLOT)) {
+    const name = `machines: ${machines}, source on the ${side}`;
+    for (const step of ['expectedSource', 'mergeTarget', 'mergeSource'] as const)
+      test(`${name}: the leader crashes when ${step} is set`, () =>
+        mergeWith(machines, slot, step, (cluster) => cluster.crash(machines)));
+
+    // A new leader may start an attempt before it has applied the merge that its predecessor logged.
+    test(`${name}: an attempt that outlasts the handover does not log the merge again`, () =>
+      mergeWith(machines, slot, 'mergeSource', async ({ sim, leaders }, target) => {
+        const env = sim.machines[machines - 1]!.proc!;
+        const source = leaders.find(({ state }) => state.ownership.isMergingAway)!;
+        const { lastIndex } = target.status;
+        const leading = new LeadershipGuard(env, [target, source], () => false);
+        await sim.scheduler.runUntil(Number.POSITIVE_INFINITY, () => !source.state.ownership.isMergingAway);
+        const clock = { monotonicMs: () => env.monotonicMs(), aliveMs: 1000 };
+        await sim.scheduler.settle(
+          runMerge(target, source, leading, clock, () => true),
+          60e6,
+          'the attempt',
+        );
+        assert.equal(target.status.lastIndex, lastIndex);
+      }));
+  }
