@@ -199,6 +199,11 @@ export class Catalog {
     return this.write(writes, fence, after);
   }
 
+  /**
+   * Runs the store transaction and returns `after` if it commits. After a conflict or an error, reads the
+   * store back to learn the outcome. Returns undefined if the write is not there and may be retried, and
+   * throws if the store rejected it or the outcome cannot be determined.
+   */
   private async write(
     writes: readonly StoreWrite[],
     fence: StoreCompare,
@@ -252,11 +257,6 @@ export class Catalog {
   private applyOwnWrites(revision: number, writes: readonly StoreWrite[]): void {
     // The watch may already have delivered this revision or a newer one.
     if (revision <= this.revision) return;
-    /**
-     * Runs the store transaction and returns `after` if it commits. After a conflict or an error, reads the
-     * store back to learn the outcome. Returns undefined if the write is not there and may be retried, and
-     * throws if the store rejected it or the outcome cannot be determined.
-     */
     for (const write of writes) {
       if (write.kind === 'put') this.records.set(write.key, { key: write.key, value: write.value, revision });
       else this.records.delete(write.key);
