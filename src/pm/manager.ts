@@ -53,6 +53,7 @@ import {
 } from './nodes/registration.js';
 import { NodeRegistry, type NodeSession } from './nodes/registry.js';
 import { rollbackRisks } from './nodes/rollback-risks.js';
+import { UnsavedBoots } from './nodes/unsaved-boots.js';
 import { Operations } from './operations/operations.js';
 import { ReplicaMover } from './operations/replica-mover.js';
 import { openTableRisks, type PasswordHashing, Passwords } from './passwords.js';
@@ -148,6 +149,7 @@ export class Manager {
   private currentTopology: Topology | undefined;
   private readonly bootstrap: DefaultTableBootstrap;
   private readonly missingNodes: MissingNodes;
+  private readonly unsavedBoots: UnsavedBoots;
   private readonly plannerLoop: PlannerLoop;
   private readonly scanSchedule: ScanSchedule;
   private timer: Timer | undefined;
@@ -185,6 +187,7 @@ export class Manager {
     this.slotRecovery = new SlotRecovery(env, catalog, nodeRegistry, metadataGuard);
     this.migration = new MetadataMigration(store, catalog, metadataGuard, placementView);
     this.missingNodes = new MissingNodes(env, nodeRegistry, options.sendAddress ?? (async () => {}));
+    this.unsavedBoots = new UnsavedBoots(catalog);
     this.autoSplitter = new AutoSplitter(
       env,
       options.autoSplitLimits ?? { bytes: 0, ops: 0, slots: 0 },
@@ -288,9 +291,7 @@ export class Manager {
     this.foreignClusterGuard.rejectForeignNode(registration.clusterId);
     const known = this.findRegisteredNode(registration);
     if (known && isSameNode(known, registration)) {
-      // Save the new boot counter in the background, so that the node can start even if the store is
-      // unreachable.
-      if (!isBootRecorded(known, registration.boot)) void this.putNode(registration).catch(() => {});
+      if (!isBootRecorded(known, registration.boot)) this.unsavedBoots.save(known.nodeId, registration);
       return this.identity(known.nodeId);
     }
     if (!known) {
@@ -298,7 +299,8 @@ export class Manager {
       await this.foreignClusterGuard.rejectIfOtherClusterExists(registration.pmAddresses ?? []);
     }
     const { name } = registration.address;
-    const node = lookupRegisteredNode(await this.putNode(registration), registration);
+    const state = await this.catalog.commit((current) => planRegistration(current, registration));
+    const node = lookupRegisteredNode(state, registration);
     invariant(node !== undefined, 'node is missing from the metadata after registration', { name });
     this.options.env.log.info('node registered', { nodeId: node.nodeId, name });
     return this.identity(node.nodeId);
@@ -320,10 +322,6 @@ export class Manager {
         `this PM is not the leader, and its copy of the metadata does not include node ${from.nodeId} yet`,
       );
     return lookupRegisteredNode(state, from);
-  }
-
-  private putNode(registration: Registration): Promise<State> {
-    return this.catalog.commit((current) => planRegistration(current, registration));
   }
 
   /**
@@ -468,6 +466,7 @@ export class Manager {
       this.bootstrap.advance();
       const state = this.isLeading ? this.catalog.state : undefined;
       this.missingNodes.tick(state);
+      if (state) this.unsavedBoots.retry();
       const { hasUnfinishedWork } = this.stalledOperations;
       if (state && !this.scanSchedule.isDue(state, hasUnfinishedWork, this.options.env.monotonicMs())) return;
       this.plannerLoop.tick(this.isLeading);

@@ -267,7 +267,12 @@ function addServices(
     site.dashboard.recordActivity(nodeId, activity);
   };
   const identify: NodeProbes['identify'] = (address, timeoutMs) =>
-    exchangeAddresses(address, { security, env }, {}, timeoutMs);
+    exchangeAddresses(
+      address,
+      { security, env },
+      { clusterId: manager.state().cluster.clusterId },
+      timeoutMs,
+    );
   const sessions = placementHandlers({
     manager,
     calls: placement,

@@ -199,16 +199,28 @@ const move: Event = async (machines, order, count) => {
 const clone: Event = async (machines, order, count, random) => {
   for (const node of order.slice(0, count)) {
     const copy = await machines.snapshot(node, random.float() < 0.5);
-    // Without its old address, the clone can be detected only by PM.
-    if (random.float() < 0.5)
-      for (const name of ['topology.json', 'topology-changes'])
-        await rm(join(copy, name), { recursive: true, force: true });
-    const { code, stderr } = await runTalus(...machines.args(node, copy, machines.newEndpoint(), order));
-    assert.match(stderr, /is already running at .* clone/);
-    assert.notEqual(code, 0);
-    await rm(copy, { recursive: true });
+    if (random.float() < 0.5) await forgetTopology(copy);
+    await assertCloneRejected(machines, node, copy, order);
   }
 };
+
+/** Without its old address, a clone can be detected only by PM. */
+async function forgetTopology(dataDir: string): Promise<void> {
+  for (const name of ['topology.json', 'topology-changes'])
+    await rm(join(dataDir, name), { recursive: true, force: true });
+}
+
+async function assertCloneRejected(
+  machines: Machines,
+  node: number,
+  copy: string,
+  seeds: readonly number[],
+): Promise<void> {
+  const { code, stderr } = await runTalus(...machines.args(node, copy, machines.newEndpoint(), seeds));
+  assert.match(stderr, /is already running at .* clone/);
+  assert.notEqual(code, 0);
+  await rm(copy, { recursive: true });
+}
 
 /** The stall outlasts the keepalive timeout of the original's connections. */
 const cloneStalled: Event = async (machines, order) => {
@@ -279,6 +291,19 @@ test('no write is lost when nodes are moved, cloned, rolled back and reinstalled
     await event(machines, order, count, random);
     await machines.assertHealthy();
   }
+});
+
+test('clones are rejected after the nodes have registered with a PM that had no leader', async (t) => {
+  const machines = await Machines.start(t);
+  await machines.kill(NODES);
+  for (const node of NODES) machines.startNode(node, [node]);
+  await machines.assertHealthy();
+  for (const node of NODES) {
+    const copy = await machines.snapshot(node, true);
+    await forgetTopology(copy);
+    await assertCloneRejected(machines, node, copy, NODES);
+  }
+  await machines.assertHealthy();
 });
 
 test('a rollback that could not be detected in time is reported, and the lost write is preserved in the binlog', async (t) => {

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { lostCommitsReason } from '../../src/cluster/lost-commits.js';
 import { CloneGuard, type NodeProbes } from '../../src/pm/nodes/clones.js';
 import { STALL_MAX_MS } from '../../src/rpc/transport/known-boots.js';
-import { address, type HarnessNode, PmHarness, registrationKey } from './pm-harness.js';
+import { address, type HarnessNode, type HarnessPm, PmHarness, registrationKey } from './pm-harness.js';
 
 test('a new boot or address is rejected only while another process of the same node responds', async () => {
   const harness = new PmHarness();
@@ -16,7 +16,12 @@ test('a new boot or address is rejected only while another process of the same n
     ...{ registrationKey: registrationKey('a'), address: address('a', port), boot: { number, id } },
   });
   const { clusterId, nodeId } = await harness.clock.settle(manager.register(registration(7000, 1, 'aa')));
-  const original = { clusterId, nodeId, bootId: 'aa' };
+  const processAt = (port: number, bootId: string) => {
+    const { host, peerPort } = address('a', port);
+    const nodes = [{ nodeId, bootNumber: 1, host, peerPort, managerPort: 0 }];
+    return { clusterId, nodeId, bootId, known: { nodes, pmAddress: '' } };
+  };
+  const original = processAt(7000, 'aa');
   const rejectClone = (request: ReturnType<typeof registration>, identify: NodeProbes['identify']) =>
     new CloneGuard(harness.clock.env(99).env, { identify, canConnect: async () => false }).rejectClone(
       manager.state(),
@@ -37,7 +42,9 @@ test('a new boot or address is rejected only while another process of the same n
       await check(clone, other);
   }
   await check(registration(7000, 1, 'aa'), original);
-  for (const port of [7000, 8000]) await check(registration(port, 2, 'bb'), { ...original, bootId: 'bb' });
+  for (const port of [7000, 8000]) await check(registration(port, 2, 'bb'), processAt(port, 'bb'));
+  // The original has restarted, PM has not recorded that boot yet, and a clone is checking its data directory.
+  await assert.rejects(check(registration(8000, 2, 'bb'), processAt(7000, 'bb')), { code: 'DATA_LOSS' });
 
   const respondAfter3s = async (_address: string, timeoutMs = 0) => (timeoutMs > 3000 ? original : undefined);
   await assert.rejects(rejectClone(registration(8000, 2, 'bb'), respondAfter3s), {
@@ -80,6 +87,36 @@ test('a clone does not replace an original that is stalled, unless the stall las
   // A stall that was observed long ago does not count toward the next one.
   await harness.clock.pass(STALL_MAX_MS);
   await waitOutStall();
+});
+
+test('a boot that was registered without a PM leader is recorded after the election', async () => {
+  const harness = new PmHarness();
+  const first = await harness.pm();
+  const second = await harness.pm('pm-2:9300');
+  const registration = (key: string, port: number, number: number) => ({
+    ...{ registrationKey: registrationKey(key), address: address(key, port) },
+    boot: { number, id: `${number}` },
+  });
+  const register = ({ manager }: HarnessPm, ...node: Parameters<typeof registration>) =>
+    harness.clock.settle(manager.register(registration(...node)));
+  for (const key of ['a', 'b', 'c']) await register(first, key, 7000, 1);
+  await harness.clock.pass(100);
+  for (const key of ['a', 'b', 'c']) await register(second, key, 7000, 2);
+  // These registrations are newer than the unsaved ones.
+  await register(first, 'b', 8000, 2);
+  await register(first, 'c', 7000, 3);
+  await harness.clock.pass(100);
+  first.crash();
+  await harness.clock.pass(30_000);
+  assert.deepEqual(
+    second.manager.state().nodes.map(({ name, peerPort, boot }) => [name, peerPort, boot?.number]),
+    [
+      ['a', address('a', 7000).peerPort, 2],
+      ['b', address('b', 8000).peerPort, 2],
+      ['c', address('c', 7000).peerPort, 3],
+    ],
+  );
+  await assert.rejects(register(second, 'a', 7000, 1), /an outdated copy/);
 });
 
 test('a replica with lost writes is the first risk, and is not rebuilt', async () => {

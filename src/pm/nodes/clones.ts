@@ -25,7 +25,7 @@ import { type Registration, rejectStaleDataDirectory } from './registration.js';
 const NEW_ADDRESS_PROBE_MS = 4000;
 
 export interface NodeProbes {
-  /** Returns the identity of the node that responds at a peer address, if any. */
+  /** Returns the identity of the node that responds at a peer address, if any, and the addresses that it knows. */
   identify(address: string, timeoutMs?: number): Promise<ExchangeResponse | undefined>;
   canConnect(host: string, port: number): Promise<boolean>;
 }
@@ -44,15 +44,16 @@ export class CloneGuard {
     const node = state.nodes.find((known) => known.registrationKey === registrationKey);
     if (node === undefined) return;
     rejectStaleDataDirectory(node, boot);
-    const isSameAddress = node.host === address.host && node.peerPort === address.peerPort;
+    const isSameAddress = isAt(node, address);
     if (isSameAddress && (boot === undefined || boot.id === node.boot?.id)) return;
     const recorded = hostPort(node.host, node.peerPort);
     const running = await (isSameAddress ? this.probes.identify(recorded) : this.identifyPredecessor(node));
     if (running?.clusterId !== state.cluster.clusterId || running.nodeId !== node.nodeId) return;
     // The responder may be the registering process itself, because a process that listens on all interfaces
-    // also responds at its former address. Each start has a random id (`boot.id`) that tells the two apart. A
-    // node that has not finished starting reports the id of its previous start.
-    const isCaller = running.bootId === boot?.id && (isSameAddress || boot.id !== node.boot?.id);
+    // also responds at its former address. It then has the caller's random boot id and advertises the caller's
+    // address. The id alone is not enough, because a clone sends that of its original until it has started.
+    const advertised = running.known?.nodes.find(({ nodeId }) => nodeId === node.nodeId);
+    const isCaller = running.bootId === boot?.id && advertised !== undefined && isAt(advertised, address);
     if (!isCaller) throw new PmError('DATA_LOSS', formatCloneRejection(node.nodeId, node.name, recorded));
   }
 
@@ -77,4 +78,10 @@ export class CloneGuard {
     const reason = `node ${nodeId} (${name}) may still be running at ${recorded}, where a process accepts connections but does not answer`;
     throw new PmError('UNAVAILABLE', reason);
   }
+}
+
+type PeerEndpoint = Pick<NodeRecord, 'host' | 'peerPort'>;
+
+function isAt(a: PeerEndpoint, b: PeerEndpoint): boolean {
+  return a.host === b.host && a.peerPort === b.peerPort;
 }
