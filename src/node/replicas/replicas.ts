@@ -423,6 +423,10 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     return !this.hasReplica(groupId) && !this.retired.has(groupId, memberId);
   }
 
+  hasHosted(groupId: number): boolean {
+    return this.hasReplica(groupId) || this.retired.hasAny(groupId);
+  }
+
   /** Returns whether this node has a replica of the group, including a corrupt one. */
   private hasReplica(groupId: number): boolean {
     return this.byGroup.has(groupId) || this.corrupt.get(groupId) !== undefined;

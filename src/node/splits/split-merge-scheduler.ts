@@ -13,11 +13,11 @@ import type { TopologyView } from '../topology/topology-view.js';
 import { LeadershipGuard } from './leadership-guard.js';
 import { canMerge, isMerged, runMerge } from './merges.js';
 import { nextVoterNode } from './split-merge-applier.js';
-import { canSplit, isSplit, runSplit } from './splits.js';
+import { canSplit, type HostedGroups, isSplit, runSplit } from './splits.js';
 
 export interface SplitMergeSchedulerDeps {
   readonly env: Env;
-  readonly replicas: { get(groupId: number): NodeSlot | undefined };
+  readonly replicas: HostedGroups & { get(groupId: number): NodeSlot | undefined };
   topology(): Pick<TopologyView, 'changingGroupIds' | 'plannedSplit' | 'plannedMerge'>;
   /** A member counts as live if it has replied within this time. */
   readonly aliveMs: number;
@@ -66,9 +66,10 @@ export class SplitMergeScheduler {
   }
 
   private advanceSplit(slot: NodeSlot, plannedSplit: Cut): void {
-    if (!canSplit(slot, plannedSplit)) return;
+    const { env, replicas } = this.deps;
+    if (!canSplit(slot, plannedSplit, replicas)) return;
     const isDone = (): boolean => isSplit(slot, plannedSplit);
-    this.run('split', [slot], isDone, (leading) => runSplit(this.deps.env, slot, plannedSplit, leading));
+    this.run('split', [slot], isDone, (leading) => runSplit(env, slot, plannedSplit, leading, replicas));
   }
 
   private advanceMerge(slot: NodeSlot, plannedMerge: Merge): void {

@@ -46,6 +46,11 @@ const SCAN_LAG_MAX = { keys: 100_000, share: 0.25, debt: 1.8 };
 /** Timeout for a proposed split or merge command to be applied. */
 export const APPLY_WAIT_MS_MAX = 30_000;
 
+export interface HostedGroups {
+  /** Returns whether this node has a replica of the group, or has ever had one. */
+  hasHosted(groupId: number): boolean;
+}
+
 /**
  * Returns whether the replica has applied the split, so that its key range ends at or before the split key.
  */
@@ -57,8 +62,13 @@ export function isSplit({ state }: NodeSlot, { at }: Cut): boolean {
 /**
  * Returns whether the slot's own log allows the split. The placement manager's metadata may disagree with the
  * log, for example after a restore from a backup.
+ *
+ * A stale topology may even list a split that has since been undone by merges, so that the range allows it again.
+ * A second split would discard the right half, because a group is created only once. Merges need a replica of both
+ * slots on every member's node, so in that case this node has had a replica of the new group.
  */
-export function canSplit({ state }: NodeSlot, { at }: Cut): boolean {
+export function canSplit({ state }: NodeSlot, { at, sisterId }: Cut, replicas: HostedGroups): boolean {
+  if (replicas.hasHosted(sisterId)) return false;
   const { ownership, range } = state;
   const isMerging = (ownership.expectedSource ?? ownership.mergeTarget) !== undefined;
   return !isMerging && isBefore(range.from, at) && isBefore(at, range.to);
@@ -73,6 +83,7 @@ export async function runSplit(
   slot: NodeSlot,
   plannedSplit: Cut,
   leading: LeadershipGuard,
+  replicas: HostedGroups,
 ): Promise<void> {
   const { splitMerge, admission, state } = slot;
   state.census ??= new KeyCensus(recordRangeStart(state.stateId, 0));
@@ -93,7 +104,7 @@ export async function runSplit(
     if (
       !(await leading.waitUntil(isReady, WRITE_HOLD_MS_MAX)) ||
       !isCurrent() ||
-      !canSplit(slot, plannedSplit)
+      !canSplit(slot, plannedSplit, replicas)
     )
       return;
     if (!splitMerge.propose(createSplitCommand(slot, plannedSplit, census.movingKeys))) return;
