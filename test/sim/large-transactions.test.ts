@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LockSet } from '../../src/node/txn/lock-set.js';
 import { RemoteRowsEngine } from '../../src/node/txn/remote-rows-engine.js';
+import { every } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { type Pipeline, withPipeline } from '../search/client.js';
 import { FAULT_FREE_SCENARIO } from './crash-script.js';
@@ -176,6 +177,29 @@ test('a read that follows a write, which a large watching transaction has missed
     }
     assert.ok(missed.length > 0);
   }));
+
+test('a large watching transaction that counts keys commits beside other writers on a very slow network', () =>
+  withScriptedFailover(
+    { slots: 2, network: { ...SLOW_NETWORK, delayUsMin: 15_000, delayUsMax: 15_000 } },
+    async (cluster) => {
+      await cluster.lead(1);
+      const watcher = cluster.connect();
+      await watcher.run('SET {b}lease 1 EX 3600');
+      cluster.leaders.find(({ state }) => state.find('{b}lease'))!.transferLeadershipTo(cluster.nodeId(2));
+      await cluster.pass(400);
+      await cluster.settle();
+      const writers = ['a', 'b', 'a', 'b'].map((tag) => ({ ...cluster.connect(), tag }));
+      const writes = every(cluster.sim.machines[0]!.proc!, 10, () => {
+        writers.push(writers.shift()!);
+        writers[0]!.send(`INCR {${writers[0]!.tag}}noise`);
+      });
+      const keys = KEYS.slice(0, 1100).map((key) => `{a}${key}`);
+      await watcher.run('WATCH {b}lease');
+      const replies = await watcher.run('MULTI', `EXISTS ${keys.join(' ')}`, 'DBSIZE', 'SET {b}x 1', 'EXEC');
+      writes.cancel();
+      assert.deepEqual(replies.at(-1), [0, 3, 'OK']);
+    },
+  ));
 
 const SCAN_ALL = `EVAL 'local cursor, keys = "0", {}
   repeat

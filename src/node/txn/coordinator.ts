@@ -108,6 +108,8 @@ const ATTEMPTS_BEFORE_DEADLINE = 8;
  * those locks.
  */
 const ATTEMPTS_BEFORE_WRITE_HOLD = 2;
+/** The delay must last until the validation, which may be several round trips away, so it doubles with each attempt. */
+const WRITE_HOLD_MS = { first: 100, max: 400 };
 /** Delay before an attempt is repeated because a slot has changed. */
 const RETRY_DELAY_MS = 5;
 const MEMORY_RETRY_DELAY_MS = 100;
@@ -126,8 +128,8 @@ export class TxnCoordinator {
   private requiredLocks: LocksByGroup;
   /** Tracks the whole-slot reads of the latest attempt. */
   private wholeSlotReader: WholeSlotReader | undefined;
-  /** Whether this attempt asks the slots that it reads in full to delay other writes. */
-  private holdsWrites = false;
+  /** For how long this attempt asks the slots that it reads in full to delay other writes. */
+  private holdWritesMs = 0;
   /**
    * Set when a read was rejected because its slot was split or merged. The transaction must then start over
    * with a newer topology.
@@ -159,7 +161,7 @@ export class TxnCoordinator {
   async run(): Promise<Outcome<Reply>> {
     let failure = await this.lockAll();
     for (let attempt = 1; failure === undefined; attempt++) {
-      this.holdsWrites = attempt > ATTEMPTS_BEFORE_WRITE_HOLD;
+      this.holdWritesMs = writeHoldMs(attempt);
       const result = await this.executeCommands().catch(outcomeOfFailure);
       if (this.staleRouteFailure !== undefined) return this.releaseAndReturn(this.staleRouteFailure);
       if (result instanceof MemoryContended) {
@@ -255,7 +257,7 @@ export class TxnCoordinator {
       deps.id,
       deps,
       (groupId, command) => this.read(groupId, command),
-      this.holdsWrites,
+      this.holdWritesMs,
     );
     const executor = new CommandExecutor(tables, this.wholeSlotReader, {
       env,
@@ -363,11 +365,16 @@ export function createWholeSlotReader(
   txnId: string | undefined,
   { topology }: Pick<TxnCoordinatorDeps, 'topology'>,
   read: (groupId: number, command: InternalCommand) => Promise<Reply>,
-  holdsWrites = false,
+  holdWritesMs = 0,
 ): WholeSlotReader | undefined {
   return topology.featureLevel < READ_VALIDATION_LEVEL
     ? undefined
-    : new WholeSlotReader(txnId, read, holdsWrites);
+    : new WholeSlotReader(txnId, read, holdWritesMs);
+}
+
+function writeHoldMs(attempt: number): number {
+  const earlierHolds = attempt - ATTEMPTS_BEFORE_WRITE_HOLD - 1;
+  return earlierHolds < 0 ? 0 : Math.min(WRITE_HOLD_MS.max, WRITE_HOLD_MS.first * 2 ** earlierHolds);
 }
 
 /** Returns the transaction's outcome when one of its slots has rejected a request. */

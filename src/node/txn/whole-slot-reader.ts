@@ -29,8 +29,6 @@ export class SlotsChanged extends Error {
 
 /** Number of key names to fetch in one request, unless the scan needs more. */
 const NAMES_PER_REQUEST = 10_000;
-/** Maximum time for which a slot delays other writes. */
-const WRITE_HOLD_MS = 100;
 /**
  * Scans visit keys in the order of their position. In a table that is sharded by hash, that is the key's hash
  * slot times this number (2^32), plus a 32-bit hash of the key. In a table that is sharded by key name
@@ -48,8 +46,8 @@ export class WholeSlotReader {
     private readonly txnId: string | undefined,
     /** Sends an internal command to the group's leader, and resolves to its reply. */
     private readonly read: (groupId: number, command: InternalCommand) => Promise<Reply>,
-    /** Whether to have the slots delay other writes, because earlier attempts failed without that. */
-    private readonly holdsWrites: boolean,
+    /** Maximum time for which the slots delay other writes, because earlier attempts failed without that. */
+    private readonly holdWritesMs: number,
   ) {}
 
   isCounted(tableId: number): boolean {
@@ -108,13 +106,12 @@ export class WholeSlotReader {
     readonly next: ScanPosition | undefined;
     readonly rows: readonly ScanEntry[];
   }> {
-    const holdWritesMs = this.holdsWrites ? WRITE_HOLD_MS : 0;
     const reply = await this.read(groupId, {
       kind: 'listKeys',
       txnId: this.txnId,
       from,
       count,
-      holdWritesMs,
+      holdWritesMs: this.holdWritesMs,
     });
     if (reply.kind !== 'array') throw new SlotsChanged();
     const [readVersion, size, next, ...found] = reply.items;
