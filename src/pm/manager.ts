@@ -187,7 +187,7 @@ export class Manager {
     this.slotRecovery = new SlotRecovery(env, catalog, nodeRegistry, metadataGuard);
     this.migration = new MetadataMigration(store, catalog, metadataGuard, placementView);
     this.missingNodes = new MissingNodes(env, nodeRegistry, options.sendAddress ?? (async () => {}));
-    this.unsavedBoots = new UnsavedBoots(catalog);
+    this.unsavedBoots = new UnsavedBoots(catalog, nodeRegistry);
     this.autoSplitter = new AutoSplitter(
       env,
       options.autoSplitLimits ?? { bytes: 0, ops: 0, slots: 0 },

@@ -266,13 +266,8 @@ function addServices(
     manager.nodeRegistry.noteLoads(nodeId, activity);
     site.dashboard.recordActivity(nodeId, activity);
   };
-  const identify: NodeProbes['identify'] = (address, timeoutMs) =>
-    exchangeAddresses(
-      address,
-      { security, env },
-      { clusterId: manager.state().cluster.clusterId },
-      timeoutMs,
-    );
+  const identify: NodeProbes['identify'] = (address, request, timeoutMs) =>
+    exchangeAddresses(address, { security, env }, request, timeoutMs);
   const sessions = placementHandlers({
     manager,
     calls: placement,

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { lostCommitsReason } from '../../src/cluster/lost-commits.js';
 import { CloneGuard, type NodeProbes } from '../../src/pm/nodes/clones.js';
 import { STALL_MAX_MS } from '../../src/rpc/transport/known-boots.js';
-import { address, type HarnessNode, type HarnessPm, PmHarness, registrationKey } from './pm-harness.js';
+import { address, HarnessNode, type HarnessPm, PmHarness, registrationKey } from './pm-harness.js';
 
 test('a new boot or address is rejected only while another process of the same node responds', async () => {
   const harness = new PmHarness();
@@ -46,7 +46,8 @@ test('a new boot or address is rejected only while another process of the same n
   // The original has restarted, PM has not recorded that boot yet, and a clone is checking its data directory.
   await assert.rejects(check(registration(8000, 2, 'bb'), processAt(7000, 'bb')), { code: 'DATA_LOSS' });
 
-  const respondAfter3s = async (_address: string, timeoutMs = 0) => (timeoutMs > 3000 ? original : undefined);
+  const respondAfter3s: NodeProbes['identify'] = async (_address, _request, timeoutMs = 0) =>
+    timeoutMs > 3000 ? original : undefined;
   await assert.rejects(rejectClone(registration(8000, 2, 'bb'), respondAfter3s), {
     code: 'DATA_LOSS',
   });
@@ -89,34 +90,44 @@ test('a clone does not replace an original that is stalled, unless the stall las
   await waitOutStall();
 });
 
-test('a boot that was registered without a PM leader is recorded after the election', async () => {
+test('the boots of running nodes that registered without a PM leader are recorded after the election', async () => {
   const harness = new PmHarness();
   const first = await harness.pm();
   const second = await harness.pm('pm-2:9300');
-  const registration = (key: string, port: number, number: number) => ({
-    ...{ registrationKey: registrationKey(key), address: address(key, port) },
-    boot: { number, id: `${number}` },
-  });
-  const register = ({ manager }: HarnessPm, ...node: Parameters<typeof registration>) =>
-    harness.clock.settle(manager.register(registration(...node)));
-  for (const key of ['a', 'b', 'c']) await register(first, key, 7000, 1);
+  const start = async ({ manager }: HarnessPm, key: string, port: number, number: number) => {
+    const boot = { number, id: `${number}` };
+    const registration = { registrationKey: registrationKey(key), address: address(key, port), boot };
+    const { clusterId, nodeId } = await harness.clock.settle(manager.register(registration));
+    const session = new HarnessNode(nodeId);
+    manager.openSession(session, clusterId, registrationKey(key));
+    return session;
+  };
+  const ports = { restarted: 7000, superseded: 7100, returned: 7200, dead: 7300 };
+  for (const [key, port] of Object.entries(ports)) await start(first, key, port, 1);
   await harness.clock.pass(100);
-  for (const key of ['a', 'b', 'c']) await register(second, key, 7000, 2);
-  // These registrations are newer than the unsaved ones.
-  await register(first, 'b', 8000, 2);
-  await register(first, 'c', 7000, 3);
-  await harness.clock.pass(100);
+
+  second.store.setReachable(false);
+  await start(second, 'restarted', ports.restarted, 2);
+  await start(second, 'superseded', ports.superseded, 2);
+  await start(first, 'superseded', 8100, 3);
+  await start(first, 'returned', 8200, 2);
+  await start(second, 'returned', ports.returned, 3);
+  second.manager.closeSession(await start(second, 'dead', ports.dead, 2));
   first.crash();
+  second.store.setReachable(true);
   await harness.clock.pass(30_000);
+
+  const expected = (name: string, port: number, boot: number) => [name, address(name, port).peerPort, boot];
   assert.deepEqual(
     second.manager.state().nodes.map(({ name, peerPort, boot }) => [name, peerPort, boot?.number]),
     [
-      ['a', address('a', 7000).peerPort, 2],
-      ['b', address('b', 8000).peerPort, 2],
-      ['c', address('c', 7000).peerPort, 3],
+      expected('restarted', ports.restarted, 2),
+      expected('superseded', 8100, 3),
+      expected('returned', ports.returned, 3),
+      expected('dead', ports.dead, 1),
     ],
   );
-  await assert.rejects(register(second, 'a', 7000, 1), /an outdated copy/);
+  await assert.rejects(start(second, 'restarted', ports.restarted, 1), /an outdated copy/);
 });
 
 test('a replica with lost writes is the first risk, and is not rebuilt', async () => {

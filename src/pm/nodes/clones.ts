@@ -14,7 +14,7 @@
  */
 
 import { hostPort } from '../../rpc/security/credentials.js';
-import type { ExchangeResponse } from '../../rpc/services/address-service.js';
+import type { ExchangeRequest, ExchangeResponse } from '../../rpc/services/address-service.js';
 import { formatCloneRejection, STALL_MAX_MS } from '../../rpc/transport/known-boots.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
@@ -26,7 +26,11 @@ const NEW_ADDRESS_PROBE_MS = 4000;
 
 export interface NodeProbes {
   /** Returns the identity of the node that responds at a peer address, if any, and the addresses that it knows. */
-  identify(address: string, timeoutMs?: number): Promise<ExchangeResponse | undefined>;
+  identify(
+    address: string,
+    request: ExchangeRequest,
+    timeoutMs?: number,
+  ): Promise<ExchangeResponse | undefined>;
   canConnect(host: string, port: number): Promise<boolean>;
 }
 
@@ -47,8 +51,11 @@ export class CloneGuard {
     const isSameAddress = isAt(node, address);
     if (isSameAddress && (boot === undefined || boot.id === node.boot?.id)) return;
     const recorded = hostPort(node.host, node.peerPort);
-    const running = await (isSameAddress ? this.probes.identify(recorded) : this.identifyPredecessor(node));
-    if (running?.clusterId !== state.cluster.clusterId || running.nodeId !== node.nodeId) return;
+    const { clusterId } = state.cluster;
+    const running = await (isSameAddress
+      ? this.probes.identify(recorded, { clusterId })
+      : this.identifyPredecessor(node, clusterId));
+    if (running?.clusterId !== clusterId || running.nodeId !== node.nodeId) return;
     // The responder may be the registering process itself, because a process that listens on all interfaces
     // also responds at its former address. It then has the caller's random boot id and advertises the caller's
     // address. The id alone is not enough, because a clone sends that of its original until it has started.
@@ -58,14 +65,17 @@ export class CloneGuard {
   }
 
   /** Identifies the process at the node's recorded address. Throws `UNAVAILABLE` if it may be stalled. */
-  private async identifyPredecessor(node: NodeRecord): Promise<ExchangeResponse | undefined> {
+  private async identifyPredecessor(
+    node: NodeRecord,
+    clusterId: string,
+  ): Promise<ExchangeResponse | undefined> {
     const { nodeId, name, host, peerPort } = node;
     const recorded = hostPort(host, peerPort);
     const isOpen = Promise.race([
       this.probes.canConnect(host, peerPort),
       pause(this.env, NEW_ADDRESS_PROBE_MS).then(() => false),
     ]);
-    const running = await this.probes.identify(recorded, NEW_ADDRESS_PROBE_MS);
+    const running = await this.probes.identify(recorded, { clusterId }, NEW_ADDRESS_PROBE_MS);
     if (running !== undefined || !(await isOpen)) {
       this.stalls.delete(nodeId);
       return running;

@@ -6,33 +6,31 @@
 
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
-import type { Change, State } from '../model.js';
-import { isSameNode, lookupRegisteredNode, planRegistration, type Registration } from './registration.js';
+import { planRegistration, type Registration } from './registration.js';
+import type { NodeRegistry } from './registry.js';
 
 export class UnsavedBoots {
   /** The registrations whose last write failed, keyed by node id. */
   private readonly failed = new Map<number, Registration>();
 
-  constructor(private readonly catalog: Catalog) {}
+  constructor(
+    private readonly catalog: Catalog,
+    private readonly nodeRegistry: Pick<NodeRegistry, 'sessionOf'>,
+  ) {}
 
-  /** `registration` must differ from the node's record only in its boot. */
   save(nodeId: number, registration: Registration): void {
     this.failed.delete(nodeId);
     this.catalog
-      .commit((state) => planBoot(state, registration))
+      .commit((state) => planRegistration(state, registration))
       .catch((error: unknown) => {
-        // Any other error is permanent: the node was removed, or a later boot has been recorded.
+        // Other errors are rejections, such as that a later boot has been recorded.
         if (error instanceof PmError && error.code === 'UNAVAILABLE') this.failed.set(nodeId, registration);
       });
   }
 
+  /** Skips nodes that have no session with this PM, because another node may have taken over their address. */
   retry(): void {
-    for (const [nodeId, registration] of [...this.failed]) this.save(nodeId, registration);
+    for (const [nodeId, registration] of [...this.failed])
+      if (this.nodeRegistry.sessionOf(nodeId) !== undefined) this.save(nodeId, registration);
   }
-}
-
-/** Changes nothing if the node has registered with another address or version in the meantime. */
-function planBoot(state: State, registration: Registration): Change | undefined {
-  const node = lookupRegisteredNode(state, registration);
-  return node && isSameNode(node, registration) ? planRegistration(state, registration) : undefined;
 }
