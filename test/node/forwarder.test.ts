@@ -22,6 +22,9 @@ import { RouterHarness } from './router-harness.js';
 
 interface Served {
   readonly forwarder: Forwarder;
+  readonly clock: VirtualClock;
+  /** The stream rejects larger messages. */
+  readonly stream: { bytesMax: number };
   readonly requests: { readonly request: SlotRequest<Reply>; readonly expectedTerm: number }[];
   readonly replies: { readonly to: number; readonly message: ReturnType<typeof decodeReplyMessage> }[];
 }
@@ -30,9 +33,11 @@ interface Served {
 function createForwarder(bytesMax = Number.POSITIVE_INFINITY): Served {
   const requests: Served['requests'] = [];
   const replies: Served['replies'] = [];
-  const send = (to: number, stream: string, bytes: Buffer): boolean => {
-    assert.equal(stream, 'reply');
-    if (bytes.length > bytesMax) return false;
+  const clock = new VirtualClock();
+  const stream = { bytesMax };
+  const send = (to: number, kind: string, bytes: Buffer): boolean => {
+    assert.equal(kind, 'reply');
+    if (bytes.length > stream.bytesMax) return false;
     replies.push({ to, message: decodeReplyMessage(bytes) });
     return true;
   };
@@ -49,13 +54,9 @@ function createForwarder(bytesMax = Number.POSITIVE_INFINITY): Served {
       question.reply(groupId === 7 ? { kind: 'acks', count: 2, lost: false } : { kind: 'rejected' }),
   };
   return {
-    forwarder: new Forwarder(
-      new VirtualClock().env(1).env,
-      { send, unsentBytes: () => 0 },
-      slots,
-      CLUSTER,
-      SETTINGS,
-    ),
+    forwarder: new Forwarder(clock.env(1).env, { send, unsentBytes: () => 0 }, slots, CLUSTER, SETTINGS),
+    clock,
+    stream,
     requests,
     replies,
   };
@@ -97,6 +98,26 @@ test('if a reply cannot be sent, a read is reported as rejected and a write as u
       { kind: 'rejected', requestId: 11, reason: 'busy', leaderNodeId: 9, term: 4 },
       { kind: 'unknown', requestId: 12 },
     ],
+  );
+});
+
+test('replies that a full stream has dropped are reported as unknown when it drains, unless they have timed out', async () => {
+  const { forwarder, clock, stream, requests, replies } = createForwarder(0);
+  const complete = (requestId: number, outcome: Parameters<SlotRequest<Reply>['done']>[0]): void => {
+    forwarder.onRequest(5, encodeRequest({ ...REQUEST, requestId, acceptsMultipartReply: true }));
+    requests.pop()!.request.done(outcome);
+  };
+  complete(1, { kind: 'done', replies: [bulk('yes')] });
+  await clock.pass(2 * SETTINGS.requestTimeoutMs);
+  complete(2, { kind: 'done', replies: [bulk('yes')] });
+  complete(3, { kind: 'rejected', reason: 'notLeader' });
+  complete(4, { kind: 'done', replies: [bulk('x'.repeat(200_000))] });
+  await clock.pass(SETTINGS.requestTimeoutMs / 2);
+  stream.bytesMax = Number.POSITIVE_INFINITY;
+  await clock.pass(SETTINGS.requestTimeoutMs);
+  assert.deepEqual(
+    replies,
+    [2, 3, 4].map((requestId) => ({ to: 5, message: { kind: 'unknown', requestId } })),
   );
 });
 

@@ -30,6 +30,7 @@ import type { Tracer } from '../stats/tracer.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import type { Attempt, ForwardedRequest, ForwardOutcome } from './attempt.js';
 import { BlockedCalls } from './blocked-calls.js';
+import { DroppedReplies } from './dropped-replies.js';
 import { LargeReplies } from './large-replies.js';
 import type { OutcomeQuery, WriteVerdict } from './outcome-query.js';
 import { OutstandingRequests } from './outstanding-requests.js';
@@ -119,6 +120,7 @@ const VERDICTS_BYTES_TARGET = 1 << 20;
 /** Extra time for a reply to arrive, because the peer may send it as late as the deadline. */
 const REPLY_GRACE_MS = 500;
 const REQUEST_ID_START_MAX = 2 ** 50;
+const BUSY = { kind: 'rejected', reason: 'busy' } as const;
 const READ_DECLINED = { kind: 'rejected', reason: 'readDeclined' } as const;
 
 export class Forwarder {
@@ -135,6 +137,7 @@ export class Forwarder {
   private readonly ackQueries = new Map<number, (onReply: AckReply) => void>();
   private readonly peerRequests: PeerRequests<ExecuteRequest>;
   private readonly largeReplies: LargeReplies;
+  private readonly droppedReplies: DroppedReplies;
   /** The blocked calls of this node's clients. */
   readonly blocked: BlockedCalls;
 
@@ -165,7 +168,10 @@ export class Forwarder {
       nodesToAsk: (groupId) => cluster.nodesWithLog(groupId),
       ask: (node, groupId, query) => this.queryOutcomes(node, groupId, query),
     });
-    this.largeReplies = new LargeReplies(env, transport, scheduler, () => this.peerRequests.scheduleRun());
+    this.droppedReplies = new DroppedReplies(env, transport, requestTimeoutMs);
+    this.largeReplies = new LargeReplies(env, transport, scheduler, this.droppedReplies, () =>
+      this.peerRequests.scheduleRun(),
+    );
     this.peerRequests = new PeerRequests(
       scheduler,
       (from, request) => this.executeForPeer(from, request),
@@ -342,7 +348,7 @@ export class Forwarder {
     if (request.kind === 'leave') return this.local.removeWaiter(groupId, request.session, request.part);
     if (this.peerRequests.add(from, request, message.length)) return;
     this.local.outcomes.onRejected(request, 'busy');
-    this.sendReply(from, this.toWireReply(requestId, groupId, { kind: 'rejected', reason: 'busy' }));
+    this.sendOutcome(from, request, BUSY);
   }
 
   onReply(message: Buffer, from: NodeId = 0): void {
@@ -404,8 +410,7 @@ export class Forwarder {
   private executeForPeer(from: NodeId, request: ExecuteRequest): void {
     const { requestId, groupId, session, body, expectedTerm, expectedRange } = request;
     const release = this.local.outcomes.vetting.admit(request);
-    if (release === undefined)
-      return void this.sendReply(from, this.toWireReply(requestId, groupId, READ_DECLINED));
+    if (release === undefined) return this.sendOutcome(from, request, READ_DECLINED);
     const trackingNodeId = parseTrackingNodeId(session);
     const isRead = request.access === 'read';
     const trace = request.trace && this.tracer?.traceForwardedRequest(request.trace, groupId);
@@ -425,12 +430,7 @@ export class Forwarder {
           outcome.logPosition,
           isRead && acceptsErrorReply(body),
         );
-      if (this.sendReply(from, this.toWireReply(requestId, groupId, outcome)) || outcome.kind !== 'done')
-        return;
-      // The transport rejected the reply but may accept a short one. Report a read as rejected, and the
-      // outcome of a write as unknown.
-      const fallback: Outcome<Reply> = isRead ? { kind: 'rejected', reason: 'busy' } : { kind: 'unknown' };
-      this.sendReply(from, this.toWireReply(requestId, groupId, fallback));
+      this.sendOutcome(from, request, outcome);
     };
     const { waits: blockingPart } = request;
     const replies =
@@ -458,6 +458,15 @@ export class Forwarder {
       },
       expectedTerm,
     );
+  }
+
+  private sendOutcome(to: NodeId, request: ExecuteRequest, outcome: Outcome<Reply>): void {
+    const { requestId, groupId, access } = request;
+    if (this.sendReply(to, this.toWireReply(requestId, groupId, outcome))) return;
+    if (outcome.kind !== 'done') return this.droppedReplies.add(to, requestId);
+    // The transport rejected the reply but may accept a short one. Report a read as rejected, and the
+    // outcome of a write as unknown.
+    this.sendOutcome(to, request, access === 'read' ? BUSY : { kind: 'unknown' });
   }
 
   private handleAckQuery(from: NodeId, request: WireRequest & { kind: 'acks' }): void {

@@ -14,6 +14,7 @@ import { ReplyWriter } from '../../resp/writer.js';
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
+import type { DroppedReplies } from './dropped-replies.js';
 import { encodeReplyMessage } from './wire.js';
 
 const PART_BYTES = 65_536;
@@ -52,6 +53,7 @@ export class LargeReplies {
     private readonly env: Pick<Env, 'after' | 'memory'>,
     private readonly transport: Pick<PeerTransport, 'send' | 'unsentBytes'>,
     private readonly scheduler: Pick<FairScheduler, 'defer' | 'isTimeUp'>,
+    private readonly droppedReplies: Pick<DroppedReplies, 'add'>,
     /** Called when a reply has been sent or dropped, so that the peer's queued requests can resume. */
     private readonly onReplyFinished: () => void,
   ) {}
@@ -125,7 +127,9 @@ export class LargeReplies {
     const message = isLast
       ? encodeReplyMessage({ kind: 'done', requestId, replies: [bytes], ...(at && { at }) })
       : encodeReplyMessage({ kind: 'part', requestId, bytes });
-    return this.transport.send(to, 'reply', message) && !isLast;
+    if (this.transport.send(to, 'reply', message)) return !isLast;
+    this.droppedReplies.add(to, requestId);
+    return false;
   }
 
   private nextPart(steps: PendingReply['steps']): { readonly isLast: boolean; readonly bytes: Buffer } {
