@@ -258,7 +258,7 @@ export const nodeConfigSchema = z.object({
     .default(8)
     .meta({ unit: 'days' })
     .describe(
-      'Number of days after a backup during which the node retains its log for the next incremental backup, up to the larger of binlog-bytes-max and log-tail-bytes, unless disk space is low.',
+      'Number of days after a backup during which the node retains its log for the next incremental backup, unless disk space is low. Beyond binlog-bytes-max, each slot retains only its share of log-tail-bytes.',
     ),
   snapshotLogBytesMax: bytes(0, 128 * MIB).describe(
     'Maximum size of the log entries that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split. Unless disk space is low, the size of the snapshot is added to this limit.',
