@@ -247,7 +247,7 @@ export const nodeConfigSchema = z.object({
     'The leader of a slot stops sending log entries to a follower while this many bytes are unacknowledged.',
   ),
   logMemoryBytesMax: bytes(1024, 16 * MIB).describe(
-    'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger.',
+    'Maximum size of the applied log entries that are cached in memory for followers, divided equally among the slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger.',
   ),
   logTailBytes: bytes(1024, 512 * MIB).describe(
     'Size of the applied log entries that are retained on disk for lagging followers, divided equally among the slots on the node. A slot can retain more during a snapshot, split or merge. Entries are deleted sooner if no follower or backup needs them.',
@@ -261,7 +261,7 @@ export const nodeConfigSchema = z.object({
       'Number of days after a backup during which the node retains its log for the next incremental backup, unless disk space is low. Beyond binlog-bytes-max, each slot retains only its share of log-tail-bytes.',
     ),
   snapshotLogBytesMax: bytes(0, 128 * MIB).describe(
-    'Maximum size of the log entries that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split. Unless disk space is low, the size of the snapshot is added to this limit.',
+    'Maximum size of the log entries that one slot may retain in addition to its share of log-tail-bytes while it is sending a snapshot or being split. Unless disk space is low, the size of the snapshot is added to this limit.',
   ),
   snapshotBytesPerSecond: bytes(MIB, 64 * MIB).describe(
     'Rate limit for all Raft snapshots that this node sends, combined. The same limit applies separately to the snapshots that backups read. Can be changed with CONFIG SET.',
