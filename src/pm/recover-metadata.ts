@@ -224,7 +224,7 @@ export async function writeMetadata(store: MetadataStore, state: State): Promise
   if (before !== undefined && before.nodes.length + before.tables.length > 0) {
     const { clusterId } = before.cluster;
     throw new Error(
-      `this store already contains the metadata of cluster ${clusterId} (${plural(before.nodes.length, 'node')}); recovery is not needed, so start PM with this store`,
+      `this store already contains the metadata of cluster ${clusterId} (${plural(before.nodes.length, 'node')}); start PM with this store or, if it is outdated, specify an empty data-dir or a different etcd prefix`,
     );
   }
   const [cluster, ...otherWrites] = encodeState(state);

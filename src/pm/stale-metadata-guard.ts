@@ -77,7 +77,7 @@ export class StaleMetadataGuard {
     const seenEpoch = this.nodeRegistry.maxReportedEpoch();
     const { epoch } = this.catalog.requireState().cluster;
     if (seenEpoch <= epoch) return;
-    const reason = `the metadata store is at epoch ${epoch}, but nodes have already seen epoch ${seenEpoch}: the store was restored from an outdated backup`;
+    const reason = `the metadata store is at epoch ${epoch}, but nodes have already seen epoch ${seenEpoch}: the store was restored from an outdated backup; rebuild the metadata in an empty store with talus pm recover`;
     throw new PmError('FAILED_PRECONDITION', reason);
   }
 }

@@ -42,7 +42,7 @@ test('if all nodes are present but creating the table fails, that error is repor
   await harness.clock.pass(1100);
   assert.match(
     first.notice,
-    /^the default table could not be created yet: .* restored from an outdated backup$/,
+    /^the default table could not be created yet: .* restored from an outdated backup; .* talus pm recover$/,
   );
   assert.deepEqual(reasons(pm), [first.notice]);
 });

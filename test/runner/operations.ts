@@ -48,6 +48,7 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
     'cluster/snapshot.long',
     'deploy/recovery.long',
     'pm/etcd-failures.long',
+    'pm/etcd-restore.long',
   ],
   search: ['search/backup.long'],
   security: [
