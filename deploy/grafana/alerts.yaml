@@ -102,7 +102,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The disk of node {{ $labels.instance }} is nearly full"
-          description: "A slot rejects writes with MISCONF once the disks of a majority of its replicas are nearly full. Free up space, enlarge the disk, or move replicas to other nodes."
+          description: "A slot rejects writes with MISCONF once the disks of at least half of its replicas are nearly full. Free up space, enlarge the disk, or move replicas to other nodes."
       - alert: TalusReplicaDamaged
         expr: talus_replicas_damaged > 0
         for: 15m
@@ -148,7 +148,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of node {{ $labels.instance }} has {{ $value | humanizePercentage }} free"
-          description: "Writes fail once the disks of a majority of a slot's replicas are full. Free up space, enlarge the disk, or add nodes."
+          description: "Writes fail once the disks of at least half of a slot's replicas are full. Free up space, enlarge the disk, or add nodes."
       - alert: TalusTableGrowingFast
         expr: deriv(max by (table) (talus_pm_table_disk_bytes)[1h:1m]) * 86400 > scalar(sum(talus_disk_free_bytes))
         for: 1h

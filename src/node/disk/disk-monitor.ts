@@ -61,7 +61,7 @@ export const BACKUP_GRACE_MS = 30_000;
 /** Log messages, indexed by `DiskState`. */
 const SPACE_MESSAGES: readonly string[] = [
   'free disk space is back to normal',
-  'the disk is nearly full: a slot will reject writes that need more space once a majority of its nodes are low on space',
+  'the disk is nearly full: a slot will reject writes that need more space once at least half of its nodes are low on space',
   'the disk is full except for the reserved space: rejecting all writes',
   'the disk is full: binlog writes are blocked until space is freed',
 ];

@@ -86,7 +86,7 @@ function lowDiskRisks(
     const process = reports.get(nodeId)?.process;
     if (process?.diskLow !== true) return [];
     const free = `${Math.round(process.diskFreeBytes / 2 ** 20)} MiB free`;
-    const text = `${name} (${nodeId}): disk is nearly full, ${free}; a slot will reject writes once a majority of its nodes are low on space`;
+    const text = `${name} (${nodeId}): disk is nearly full, ${free}; a slot will reject writes once at least half of its nodes are low on space`;
     return [{ kind: 'disk-low', text }];
   });
 }
