@@ -58,7 +58,7 @@ function entryOf(spec: CommandSpec): string {
   return routing === undefined ? name : `${name} (${routing})`;
 }
 
-function routingOf({ policy, group }: CommandSpec): string | undefined {
+function routingOf({ policy, group, flags }: CommandSpec): string | undefined {
   switch (policy?.request) {
     case 'multi_shard':
       return 'per slot';
@@ -66,7 +66,9 @@ function routingOf({ policy, group }: CommandSpec): string | undefined {
       return 'all slots';
     case 'special':
       if (group === 'transactions') return 'per slot';
-      return group === 'scripting' ? 'all slots' : 'cursor';
+      if (group !== 'scripting') return 'cursor';
+      // Every slot has all libraries, so one slot answers a read.
+      return flags.includes('write') ? 'all slots' : undefined;
     case undefined:
       return undefined;
   }
