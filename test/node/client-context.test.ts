@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { commandTable, isLocal } from '../../src/commands/core/command-table.js';
 import { hashPassword } from '../../src/util/password.js';
 import { SessionHarness, table } from './session-harness.js';
 
@@ -25,6 +26,15 @@ test('before the topology is known, commands that need it return LOADING and oth
   harness.publish(1, [table(0, 'default', 1)]);
   assert.equal(await client.send('GET a', 'SELECT 0', 'GET a'), `${NOT_SELECTED}|+OK|$-1`);
   assert.equal(await harness.connect().send('GET a'), '$-1');
+});
+
+test('before the topology is known, no command asks for an upgrade', async () => {
+  const harness = new SessionHarness();
+  assert.match(await harness.connect().send('EVAL return 0'), /^-LOADING /);
+  for (const { name, arity } of commandTable.filter((spec) => !isLocal(spec))) {
+    const reply = await harness.connect().send(name + ' 1'.repeat(Math.abs(arity) - 1));
+    assert.doesNotMatch(reply, /upgraded/, name);
+  }
 });
 
 test('a default table with a password rejects all commands until AUTH', async () => {

@@ -30,7 +30,7 @@ import type { Connection } from '../../resp/connection.js';
 import type { ReplyCallback } from '../../resp/handler.js';
 import type { Reply } from '../../resp/reply.js';
 import { invariant } from '../../util/assert.js';
-import { LOADING, NOT_AUTHENTICATED } from '../routing/error-replies.js';
+import { LOADING, NOT_AUTHENTICATED, STARTING } from '../routing/error-replies.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { checkPermission } from './auth/acl-check.js';
 import type { BlockedClient } from './blocked/blocked-client.js';
@@ -168,7 +168,11 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     kind: 'fails',
     isActive: ({ deps }) => deps.topology().featureLevel < FEATURE_LEVEL,
     appliesTo: (spec) => !isLocal(spec),
-    run: ({ deps }, { spec, argv }) => checkFeatureLevel(spec, argv, deps.topology().featureLevel),
+    run: ({ deps }, { spec, argv }) => {
+      const { featureLevel, isUnknown } = deps.topology();
+      const rejection = checkFeatureLevel(spec, argv, featureLevel);
+      return rejection !== undefined && isUnknown ? STARTING : rejection;
+    },
   },
   {
     name: 'database',
