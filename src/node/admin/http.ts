@@ -27,7 +27,7 @@ export async function startNodeHttp(
       return { ok: reasons.length === 0, reasons };
     },
   });
-  const log = new ReadinessLog(env, () => (node.stopping ? '' : node.readiness.waitReason()));
+  const log = new ReadinessLog(env, () => (node.stopping ? undefined : node.readiness.waitReason()));
   return {
     port: http.port,
     close: async () => {

@@ -13,8 +13,8 @@ export class ReadinessLog {
 
   constructor(
     private readonly env: Env,
-    /** Returns a description of what the node is waiting for, or an empty string if it is ready. */
-    private readonly describeWait: () => string,
+    /** Returns what the node is waiting for, an empty string if it is ready, or undefined if it is stopping. */
+    private readonly describeWait: () => string | undefined,
   ) {
     this.timer = every(env, CHECK_INTERVAL_MS, () => this.logChange());
   }
@@ -25,7 +25,7 @@ export class ReadinessLog {
 
   private logChange(): void {
     const what = this.describeWait();
-    if (what === this.lastLogged) return;
+    if (what === undefined || what === this.lastLogged) return;
     this.lastLogged = what;
     if (what === '') this.env.log.info('node is ready', {});
     else this.env.log.info('waiting', { what });
