@@ -2,18 +2,14 @@
 
 /** The names of the mutants, by scenario. Mutants that are not listed here run in random scenarios. */
 export const MUTANTS_BY_SCENARIO: Readonly<Record<string, readonly string[]>> = {
-  contention: [
-    'overtaken-request-retried',
-    'read-before-unlock-applied',
-    'reads-ignore-locks',
-    'stale-rows-after-relock',
-  ],
+  contention: ['read-before-unlock-applied', 'reads-ignore-locks', 'stale-rows-after-relock'],
   'txn-failover': ['new-leader-ignores-pending-locks', 'txn-record-deleted-early', 'write-set-applied-twice'],
   'late-write-set': ['locked-key-expires', 'read-sees-partial-txn'],
   'cold-read': ['held-write-bypasses-lock'],
   'deposed-coordinator': ['deposed-coordinator-serves-read'],
   'txn-topology': ['split-drops-locks', 'txn-locks-with-stale-topology'],
   'stale-leader': ['lease-kept-during-transfer', 'read-joins-earlier-round'],
+  'lost-replies': ['overtaken-request-retried'],
   'late-appends': ['stale-reply-triggers-snapshot'],
   'quick-restart': ['recovery-not-synced', 'restarted-voter-votes'],
   'slow-disk': ['overwritten-entry-counted-durable'],

@@ -4,6 +4,7 @@ import type { CoverageMinimums } from '../scenario.js';
 import { type RunOptions, type RunResult, runSimulation } from '../simulate.js';
 import { CLOCK_AFTER_SPLIT, CLOCK_DURING_REPLAY } from './clock-scenarios.js';
 import { FocusedRun, type FocusedScenario } from './focused-run.js';
+import { LOST_REPLIES } from './forwarding-scenarios.js';
 import {
   LATE_APPENDS,
   MINORITY,
@@ -32,6 +33,7 @@ export const FOCUSED_SCENARIOS: ReadonlyMap<string, FocusedScenario> = new Map([
   ['deposed-coordinator', DEPOSED_COORDINATOR],
   ['txn-topology', TXN_TOPOLOGY],
   ['stale-leader', STALE_LEADER],
+  ['lost-replies', LOST_REPLIES],
   ['late-appends', LATE_APPENDS],
   ['quick-restart', QUICK_RESTART],
   ['slow-disk', SLOW_DISK],
