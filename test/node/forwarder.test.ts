@@ -13,6 +13,7 @@ import {
 } from '../../src/node/routing/wire.js';
 import { array, bulk, type Reply } from '../../src/resp/reply.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
+import { EXTENSION_MS_MAX } from '../../src/slot/requests/stall-timeout.js';
 import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { FormatError } from '../../src/util/bytes.js';
 import { VirtualClock } from '../pm/virtual-env.js';
@@ -108,11 +109,11 @@ test('replies that a full stream has dropped are reported as unknown when it dra
     requests.pop()!.request.done(outcome);
   };
   complete(1, { kind: 'done', replies: [bulk('yes')] });
-  await clock.pass(2 * SETTINGS.requestTimeoutMs);
+  await clock.pass(EXTENSION_MS_MAX + 2 * SETTINGS.requestTimeoutMs);
   complete(2, { kind: 'done', replies: [bulk('yes')] });
   complete(3, { kind: 'rejected', reason: 'notLeader' });
   complete(4, { kind: 'done', replies: [bulk('x'.repeat(200_000))] });
-  await clock.pass(SETTINGS.requestTimeoutMs / 2);
+  await clock.pass(EXTENSION_MS_MAX);
   stream.bytesMax = Number.POSITIVE_INFINITY;
   await clock.pass(SETTINGS.requestTimeoutMs);
   assert.deepEqual(

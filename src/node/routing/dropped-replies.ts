@@ -6,6 +6,7 @@
 
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env, Timer } from '../../runtime/env.js';
+import { EXTENSION_MS_MAX } from '../../slot/requests/stall-timeout.js';
 import { Queue } from '../../util/queue.js';
 import { encodeReplyMessage } from './wire.js';
 
@@ -23,13 +24,13 @@ export class DroppedReplies {
   constructor(
     private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
     private readonly transport: Pick<PeerTransport, 'send'>,
-    /** A peer that gets no reply at all for this long times out by itself. */
+    /** The request timeout, which other replies may extend. After that, the peer no longer needs the notice. */
     private readonly timeoutMs: number,
   ) {}
 
   add(to: NodeId, requestId: number): void {
     const dropped = this.byPeer.get(to) ?? new Queue();
-    dropped.push({ requestId, untilMs: this.env.monotonicMs() + this.timeoutMs });
+    dropped.push({ requestId, untilMs: this.env.monotonicMs() + this.timeoutMs + EXTENSION_MS_MAX });
     this.byPeer.set(to, dropped);
     this.scheduleRetry();
   }

@@ -9,7 +9,7 @@
  * Maximum time by which progress extends a request's deadline. There is a limit because one reply may be lost
  * while others keep arriving.
  */
-const EXTENSION_MS_MAX = 60_000;
+export const EXTENSION_MS_MAX = 60_000;
 
 export class StallTimeout {
   private lastProgressMs = Number.NEGATIVE_INFINITY;
