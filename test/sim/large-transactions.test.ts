@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LockSet } from '../../src/node/txn/lock-set.js';
 import { RemoteRowsEngine } from '../../src/node/txn/remote-rows-engine.js';
+import { WholeSlotReader } from '../../src/node/txn/whole-slot-reader.js';
 import { every } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { type Pipeline, withPipeline } from '../search/client.js';
@@ -200,6 +201,28 @@ test('a large watching transaction that counts keys commits beside other writers
       assert.deepEqual(replies.at(-1), [0, 3, 'OK']);
     },
   ));
+
+test('a transaction that counts keys leaves no write hold behind, even in a slot where it has no lock', (t) =>
+  withScriptedFailover({ slots: 2, network: SLOW_NETWORK }, async (cluster) => {
+    await cluster.lead(1);
+    const { scheduler, machines } = cluster.sim;
+    const client = cluster.connect();
+    const writers = [1, 2, 3, 4].map((id) => ({ ...cluster.connect(), id }));
+    await client.run('MSET {a}1 0 {a}2 0 {a}3 0 {a}4 0 {b}1 0 {b}2 0 {b}3 0 {b}4 0');
+    const loads = t.mock.method(WholeSlotReader.prototype, 'load');
+    const writes = every(machines[0]!.proc!, 10, () => {
+      const writer = writers.shift()!;
+      writer.send('MULTI', `INCR {a}${writer.id}`, `INCR {b}${writer.id}`, 'EXEC');
+      writers.push(writer);
+    });
+    await cluster.pass(50);
+    assert.deepEqual((await client.run('MULTI', 'DBSIZE', 'SET {b}key 1', 'EXEC')).at(-1), [8, 'OK']);
+    writes.cancel();
+    assert.ok(loads.mock.callCount() > 2, 'the third attempt holds writes');
+    const startedMs = scheduler.nowMs;
+    await client.run('SET {a}other 1');
+    assert.ok(scheduler.nowMs - startedMs < 40, 'the write takes a few simulated round trips');
+  }));
 
 const SCAN_ALL = `EVAL 'local cursor, keys = "0", {}
   repeat

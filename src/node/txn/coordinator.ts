@@ -130,6 +130,8 @@ export class TxnCoordinator {
   private wholeSlotReader: WholeSlotReader | undefined;
   /** For how long this attempt asks the slots that it reads in full to delay other writes. */
   private holdWritesMs = 0;
+  /** The groups that have been asked to delay other writes. */
+  private readonly holdingGroups = new Set<number>();
   /**
    * Set when a read was rejected because its slot was split or merged. The transaction must then start over
    * with a newer topology.
@@ -194,7 +196,7 @@ export class TxnCoordinator {
   private async backOff(attempt: number): Promise<Failure | undefined> {
     const { env } = this.deps;
     if (attempt % ATTEMPTS_PER_RELEASE !== 0) return void (await pause(env, RETRY_DELAY_MS));
-    this.locks.releaseAll();
+    this.releaseAll();
     await pause(env, RETRY_DELAY_MS * (1 + env.random.below(attempt)));
     return this.lockAll();
   }
@@ -202,7 +204,7 @@ export class TxnCoordinator {
   private async waitForMemory(attempt: number): Promise<Failure | undefined> {
     const { env, deadlineMs } = this.deps;
     if (env.monotonicMs() > deadlineMs) return TIMED_OUT;
-    this.locks.releaseAll();
+    this.releaseAll();
     this.tables.clearCache();
     await pause(env, MEMORY_RETRY_DELAY_MS * (1 + env.random.below(2 * attempt)));
     return this.lockAll();
@@ -276,6 +278,7 @@ export class TxnCoordinator {
   private async commit({ replies, txns }: ExecutionResult): Promise<Outcome<Reply>> {
     const { coordinator, id } = this.deps;
     const done = { kind: 'done', replies } as const;
+    this.endWriteHolds();
     const writeSets = txns.writeSets(this.deps.proposalBytesMax);
     if (writeSets === undefined) return this.releaseAndReturn({ kind: 'rejected', reason: 'tooLarge' });
     if (writeSets.size === 0 && !hasMessages(txns)) return this.finishReadOnly(done, txns);
@@ -328,12 +331,27 @@ export class TxnCoordinator {
 
   /** Releases the locks of a transaction that commits nothing, and returns its outcome. */
   private releaseAndReturn(outcome: Outcome<Reply> | Failure): Outcome<Reply> {
-    this.locks.releaseAll();
+    this.releaseAll();
     if (outcome.kind !== 'rejected') return outcome.kind === 'unknown' ? TIMED_OUT : outcome;
     return toRejection(outcome.reason);
   }
 
+  private releaseAll(): void {
+    this.endWriteHolds();
+    this.locks.releaseAll();
+  }
+
+  /** Releasing a lock ends the hold in its slot, so only the slots without a lock need a message. */
+  private endWriteHolds(): void {
+    const { send, id: txnId } = this.deps;
+    const command: InternalCommand = { kind: 'listKeys', txnId, from: 0, count: 0, holdWritesMs: 0 };
+    for (const groupId of this.holdingGroups)
+      if (!this.locks.groups.includes(groupId)) void send('read', groupId, internalBatch(command));
+    this.holdingGroups.clear();
+  }
+
   private async read(groupId: number, command: InternalCommand): Promise<Reply> {
+    if (command.kind === 'listKeys' && command.holdWritesMs > 0) this.holdingGroups.add(groupId);
     const outcome = await this.deps.send('read', groupId, internalBatch(command));
     if (outcome.kind === 'rejected' && outcome.reason === 'moved') this.staleRouteFailure = outcome;
     return outcome.kind === 'done' ? outcome.replies[0]! : error('');

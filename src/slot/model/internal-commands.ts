@@ -116,7 +116,7 @@ export interface ListKeysCommand {
   readonly count: number;
   /**
    * How long to pause other writes. Set when the transaction has failed validation too often because the slot
-   * kept changing.
+   * kept changing. Zero ends a pause of the same transaction.
    */
   readonly holdWritesMs: number;
 }

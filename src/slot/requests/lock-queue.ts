@@ -335,14 +335,16 @@ export class LockQueue<R> {
   }
 
   /**
-   * Pauses other writes if a `listKeys` command requests it. The pause only helps the transaction to make
-   * progress; its reads are validated later in any case.
+   * Pauses or resumes other writes if a `listKeys` command requests it. The pause only helps the transaction
+   * to make progress; its reads are validated later in any case.
    */
   private pauseWritesIfRequested(body: RequestBody): void {
-    if (body.kind !== 'step' || body.command.kind !== 'listKeys' || this.pause !== undefined) return;
+    if (body.kind !== 'step' || body.command.kind !== 'listKeys') return;
     const { txnId, holdWritesMs } = body.command;
-    if (holdWritesMs === 0) return;
-    const pause = { txnId };
+    const starts = holdWritesMs > 0 && this.pause === undefined;
+    const ends = holdWritesMs === 0 && this.pause !== undefined && this.pause.txnId === txnId;
+    if (!starts && !ends) return;
+    const pause = this.pause ?? { txnId };
     this.pause = pause;
     this.slot.env.after(holdWritesMs, () => {
       if (this.pause !== pause) return;
