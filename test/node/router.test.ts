@@ -113,6 +113,30 @@ test('a leader hint does not let a later command overtake a rerouted one', () =>
   assert.deepEqual(harness.sentCommands.slice(2), ['3: a', '3: b', '3: c']);
 });
 
+test('a held command does not overtake an earlier one that the local slot rejects at once as moved', async () => {
+  const harness = new RouterHarness();
+  harness.reroutes = true;
+  harness.setLeader(harness.router.nodeId, 5);
+  harness.submit('write', 'a');
+  harness.layout = 1;
+  // Rerouting waits for this command.
+  harness.setLeader(3, 1, GROUP + 1);
+  harness.submit('write', 'other', GROUP + 1);
+  harness.submit('read', 'b');
+  harness.submit('write', 'c');
+  harness.onLocal = ({ request }) => {
+    if (harness.local.length === 2) request.done({ kind: 'rejected', reason: 'moved' });
+    else request.done({ kind: 'done', replies: [{ kind: 'simple', text: 'ok' }] });
+  };
+  harness.local[0]!.request.done({ kind: 'done', replies: [{ kind: 'simple', text: 'ok' }] });
+  harness.done(harness.sent[0]!);
+  await harness.clock.pass(200);
+  assert.deepEqual(
+    harness.local.map(({ commandText }) => commandText),
+    ['a', 'b', 'b', 'c'],
+  );
+});
+
 test('after a membership change the router queries the new members, and clients see no error', async () => {
   const harness = new RouterHarness();
   harness.setLeader(2, 5);

@@ -196,7 +196,7 @@ export class SessionQueue {
       this.replacementCount++;
       request.rerouteOrder = this.replacedOrder;
     }
-    if (this.held === undefined || source.skipsHold) this.enqueue(request);
+    if (this.held === undefined || source.skipsHold) this.advance(this.enqueue(request));
     else this.held.push(request);
   }
 
@@ -256,12 +256,13 @@ export class SessionQueue {
 
   private release(held: readonly QueuedRequest[]): void {
     if (this.held === held) this.held = undefined;
-    for (const request of held) this.enqueue(request);
+    // Queue all before sending any. A local slot may reject one at once, and the rest must then follow it.
+    for (const slotQueue of new Set(held.map((request) => this.enqueue(request)))) this.advance(slotQueue);
   }
 
   // --- queued, sent, retry: in the slot queue of the request's group ---
 
-  private enqueue(request: QueuedRequest): void {
+  private enqueue(request: QueuedRequest): SlotQueue {
     const { groupId } = request;
     let slotQueue = this.slotQueues.get(groupId);
     if (slotQueue === undefined) {
@@ -277,7 +278,7 @@ export class SessionQueue {
     if (isOriginal(request)) this.originalCount++;
     request.trace = this.router.tracer?.traceSlotRequest(groupId);
     slotQueue.requests.push(request);
-    this.advance(slotQueue);
+    return slotQueue;
   }
 
   private advance(slotQueue: SlotQueue): void {
