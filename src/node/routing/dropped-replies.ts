@@ -24,7 +24,7 @@ export class DroppedReplies {
   constructor(
     private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
     private readonly transport: Pick<PeerTransport, 'send'>,
-    /** The request timeout, which other replies may extend. After that, the peer no longer needs the notice. */
+    /** The request timeout. A notice is kept that long, plus the time by which other replies can extend it. */
     private readonly timeoutMs: number,
   ) {}
 

@@ -344,6 +344,7 @@ export class LockQueue<R> {
     const starts = holdWritesMs > 0 && this.pause === undefined;
     const ends = holdWritesMs === 0 && this.pause !== undefined && this.pause.txnId === txnId;
     if (!starts && !ends) return;
+    // The same timer ends the pause in both cases. With a delay of zero, it avoids a reentrant `checkAll`.
     const pause = this.pause ?? { txnId };
     this.pause = pause;
     this.slot.env.after(holdWritesMs, () => {
