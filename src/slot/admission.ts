@@ -319,7 +319,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     const isOtherTerm = expectedTerm !== 0 && expectedTerm !== slot.raft.term;
     if (slot.isClosed || !slot.isLeader || isOtherTerm || this.requests.sessionOrders.hasPending(session))
       return false;
-    const routed = { session, body, expectedRange };
+    // A read that may be part of a rejected pipeline is left to `execute`, which can tell.
+    const routed = { session, body, expectedRange, followsInFlight: true };
     if (
       !ownsRequest(slot.state.ownership, slot.stateMachine, routed) ||
       this.reroutedSessions.mustReject(slot.state.ownership, routed)

@@ -52,7 +52,7 @@ export class ReadVetting {
   admit(request: ExecuteRequest): (() => void) | undefined {
     const { haltedSessions } = this;
     if (haltedSessions.size > 0) {
-      if (!request.followsLoggedRead) haltedSessions.delete(sessionKey(request));
+      if (!request.followsInFlight) haltedSessions.delete(sessionKey(request));
       else if (haltedSessions.has(sessionKey(request))) return undefined;
     }
     if (request.writeId === undefined) return NOTHING_TO_RELEASE;

@@ -22,7 +22,6 @@ export type ForwardOutcome =
 
 /** A request from a session's queue (`node/routing/session-queue.ts`) that is sent to another node. */
 export interface ForwardedRequest extends Omit<SlotRequest<Reply, Payload>, 'done'> {
-  readonly followsLoggedRead?: boolean;
   readonly trace?: SlotRequestTrace | undefined;
   /**
    * Called as soon as the attempt is known to have failed or to be in doubt. Until it completes, the session's

@@ -180,7 +180,7 @@ export class Forwarder {
     );
   }
 
-  /** Whether leaders check the reads that they are asked to log. */
+  /** Whether leaders check the reads that they are asked to log, and understand `followsInFlight`. */
   get areReadsVetted(): boolean {
     return this.cluster.topology().featureLevel >= READ_VETTING_LEVEL;
   }
@@ -201,7 +201,7 @@ export class Forwarder {
       session: request.session,
       access: request.kind,
       isLoggedRead: request.isLoggedRead && this.areReadsVetted,
-      followsLoggedRead: request.followsLoggedRead && this.areReadsVetted,
+      followsInFlight: request.followsInFlight && this.areReadsVetted,
       body: request.body,
       acceptsMultipartReply: true,
       waits: request.blockingPart,
@@ -446,6 +446,7 @@ export class Forwarder {
         trackingNodeId,
         kind: request.access,
         isLoggedRead: request.isLoggedRead,
+        followsInFlight: request.followsInFlight,
         allowFollowerRead: false,
         body,
         deadlineMs,

@@ -339,8 +339,8 @@ export class SessionQueue {
     slotQueue.target = leader;
     slotQueue.kind = request.kind;
     slotQueue.skippedHold = request.source.skipsHold === true;
+    request.followsInFlight = slotQueue.inFlight > 0;
     slotQueue.inFlight++;
-    request.followsLoggedRead = slotQueue.loggedReadsInFlight > 0;
     if (request.isLoggedRead) slotQueue.loggedReadsInFlight++;
     if (leader.nodeId === node.nodeId) local.execute(slotQueue.groupId, request, leader.term);
     else forwarder.send(leader.nodeId, slotQueue.groupId, leader.term, request);

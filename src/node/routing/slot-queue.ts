@@ -83,7 +83,7 @@ export class QueuedRequest implements ForwardedRequest {
   /** How the current attempt is sent. This differs from `source.kind` while a read is being logged. */
   kind: 'read' | 'write';
   mayBeLogged = true;
-  followsLoggedRead = false;
+  followsInFlight = false;
   /** Whether contact with the leader was lost during the latest attempt. */
   isInterrupted = false;
   allowFollowerRead: boolean;

@@ -50,7 +50,7 @@ import { decodePayload, encodePayload, isAtomic, type Payload } from './payload.
 const [PIPELINED, ATOMIC, MULTIPART, BLOCKING, HAS_TRACE, HAS_RANGE, HAS_ID] = [
   0, 1, 2, 3, 16, 32, 64,
 ] as const;
-const [WRITE, LOGGED_READ, FOLLOWS_LOGGED_READ] = [1, 2, 4] as const;
+const [WRITE, LOGGED_READ, FOLLOWS_IN_FLIGHT] = [1, 2, 4] as const;
 const REASONS: readonly RejectionReason[] = [
   'notLeader',
   'busy',
@@ -85,8 +85,8 @@ export interface ExecuteRequest {
   readonly access: 'read' | 'write';
   /** Set for a read that is sent as a write, which the leader may decline (`node/replicas/read-vetting.ts`). */
   readonly isLoggedRead?: boolean | undefined;
-  /** Set if the session had such a read in flight to the group when it sent this request. */
-  readonly followsLoggedRead?: boolean | undefined;
+  /** Set if the session had an earlier request in flight to the group (`slot/requests/request.ts`). */
+  readonly followsInFlight?: boolean | undefined;
   /** The commands to execute, or a cross-slot transaction. */
   readonly body: Payload;
   /**
@@ -183,7 +183,7 @@ function writeExecute(out: ByteWriter, request: ExecuteRequest): void {
   out.u8(
     (request.access === 'write' ? WRITE : 0) +
       (request.isLoggedRead ? LOGGED_READ : 0) +
-      (request.followsLoggedRead ? FOLLOWS_LOGGED_READ : 0),
+      (request.followsInFlight ? FOLLOWS_IN_FLIGHT : 0),
   );
   const commands = encodePayload(request.body);
   out.u8(encodeForm(request)).varint(commands.length);
@@ -239,7 +239,7 @@ function readExecute(input: ByteReader): ExecuteRequest {
   };
   if (form === MULTIPART || form === BLOCKING) request.acceptsMultipartReply = true;
   if (accessFlags & LOGGED_READ) request.isLoggedRead = true;
-  if (accessFlags & FOLLOWS_LOGGED_READ) request.followsLoggedRead = true;
+  if (accessFlags & FOLLOWS_IN_FLIGHT) request.followsInFlight = true;
   if (waits !== undefined) request.waits = waits;
   if (expectedRange !== undefined) request.expectedRange = expectedRange;
   if (writeId !== undefined) request.writeId = writeId;

@@ -51,6 +51,11 @@ export interface SlotRequest<R, B = RequestBody> {
   readonly kind: 'read' | 'write';
   /** Set for a read that is submitted as a write (`node/routing/logged-reads.ts`). */
   readonly isLoggedRead?: boolean | undefined;
+  /**
+   * Set if the session had an earlier request in flight to this slot when it sent this one. The sender may then not
+   * know that the earlier request was rejected.
+   */
+  readonly followsInFlight?: boolean | undefined;
   /** Whether a follower may serve this read. */
   readonly allowFollowerRead: boolean;
   readonly body: B;

@@ -2,8 +2,8 @@
  * Preserves pipeline order across a split or merge, by remembering the sessions whose commands the slot has
  * just rejected as `moved`.
  *
- * More commands from such a session may be in flight, routed with the same stale topology. If the slot ran
- * the ones whose keys stayed, they would overtake the rejected commands, which then could not be retried.
+ * More commands from such a session may be in flight. If the slot ran the ones whose keys it owns, they would
+ * overtake the rejected commands, which then could not be retried.
  */
 import { EXPECTED_RANGE_LEVEL } from '../../cluster/features.js';
 import type { Env, Timer } from '../../runtime/env.js';
@@ -18,10 +18,12 @@ import type { SlotRequest } from './request.js';
  */
 const RETENTION_MS = 2000;
 
-type RoutedRequest = Pick<SlotRequest<unknown>, 'session' | 'body' | 'expectedRange'>;
+type RoutedRequest = Pick<SlotRequest<unknown>, 'session' | 'body' | 'expectedRange' | 'followsInFlight'>;
 
 export class ReroutedSessions {
   private readonly untilMs = new Map<string, number>();
+  /** The sessions in `untilMs` whose senders may still have the rejected pipeline in flight. */
+  private readonly halted = new Set<string>();
   private timer: Timer | undefined;
 
   constructor(
@@ -36,28 +38,37 @@ export class ReroutedSessions {
   add(session: string): void {
     if (this.peers.featureLevel() < EXPECTED_RANGE_LEVEL) return;
     this.untilMs.set(session, this.env.monotonicMs() + RETENTION_MS);
+    this.halted.add(session);
     this.scheduleCleanup();
   }
 
   /**
    * Returns true if the request must be rejected to keep the session's order, even if its keys are in this slot.
    *
-   * `expectedRange` is the key range that the sender believes this slot has, like a region epoch in TiKV. If it
-   * is current, the sender has learned of the split or merge and has re-sent its requests in order. Internal
-   * commands (`kind: 'step'`), such as those of a transaction coordinator, are never rejected here.
+   * A sender re-sends its requests only when none is in flight, so the rejected pipeline ends at the first request
+   * without `followsInFlight`. Older nodes never set that flag. Their requests count as re-sent once they have the
+   * current `expectedRange`, like a region epoch in TiKV. That alone does not suffice, because a sender can learn of
+   * a change before a new leader has applied it.
+   *
+   * Internal commands (`kind: 'step'`), such as those of a transaction coordinator, are never rejected here.
    */
-  mustReject(ownership: KeyOwnership, { session, body, expectedRange }: RoutedRequest): boolean {
-    if (this.untilMs.size === 0 || body.kind === 'step') return false;
-    return (
-      !isExpectedRange(ownership, expectedRange) && (this.untilMs.get(session) ?? 0) > this.env.monotonicMs()
-    );
+  mustReject(ownership: KeyOwnership, request: RoutedRequest): boolean {
+    if (this.untilMs.size === 0) return false;
+    const { session, body, expectedRange } = request;
+    if (!request.followsInFlight) this.halted.delete(session);
+    if (body.kind === 'step' || (this.untilMs.get(session) ?? 0) <= this.env.monotonicMs()) return false;
+    return this.halted.has(session) || !isExpectedRange(ownership, expectedRange);
   }
 
   private scheduleCleanup(): void {
     this.timer ??= this.env.after(RETENTION_MS, () => {
       this.timer = undefined;
       const nowMs = this.env.monotonicMs();
-      for (const [session, untilMs] of this.untilMs) if (untilMs <= nowMs) this.untilMs.delete(session);
+      for (const [session, untilMs] of this.untilMs) {
+        if (untilMs > nowMs) continue;
+        this.untilMs.delete(session);
+        this.halted.delete(session);
+      }
       if (this.untilMs.size > 0) this.scheduleCleanup();
     });
   }
