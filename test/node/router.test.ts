@@ -137,6 +137,23 @@ test('a held command does not overtake an earlier one that the local slot reject
   );
 });
 
+for (const reason of ['tableFull', 'busy', 'notLeader', 'moved'] as const)
+  for (const waitsFor of ['a hold', 'a leader'])
+    test(`a long pipeline that waits for ${waitsFor} can be rejected at once as ${reason}`, async () => {
+      const harness = new RouterHarness();
+      const count = 10_000;
+      const lead = () => harness.setLeader(harness.router.nodeId, 5);
+      harness.onLocal = ({ request }) => request.done({ kind: 'rejected', reason });
+      if (waitsFor === 'a hold') {
+        lead();
+        void harness.session.runExclusive(async () => {});
+      }
+      for (let at = 0; at < count; at++) harness.submit('write', `${at}`);
+      lead();
+      await harness.clock.pass(3000);
+      assert.equal(harness.replies.length, count);
+    });
+
 test('after a membership change the router queries the new members, and clients see no error', async () => {
   const harness = new RouterHarness();
   harness.setLeader(2, 5);

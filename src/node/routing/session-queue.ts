@@ -282,7 +282,11 @@ export class SessionQueue {
   }
 
   private advance(slotQueue: SlotQueue): void {
+    // A local slot may reject each request at once. The running loop continues then, so the stack does not grow.
+    if (slotQueue.isSending) return;
+    slotQueue.isSending = true;
     this.sendQueued(slotQueue);
+    slotQueue.isSending = false;
     if (slotQueue.inFlight === 0 && slotQueue.moved.length > 0) this.rerouteMoved(slotQueue);
   }
 
@@ -477,7 +481,7 @@ export class SessionQueue {
       else if (!isReroutable(request)) this.complete(request, MOVED);
       else this.queueRerouting(request);
     }
-    this.sendQueued(slotQueue);
+    this.advance(slotQueue);
   }
 
   private queueRerouting(request: QueuedRequest): void {

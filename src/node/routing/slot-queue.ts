@@ -160,6 +160,8 @@ export class SlotQueue {
   requests: QueuedRequest[] = [];
   /** Number of requests in state `sent`. All of them were sent to `target`. */
   inFlight = 0;
+  /** True while the session's queue is sending `requests`. */
+  isSending = false;
   /** Undefined after an interruption, which keeps further requests from being sent until `inFlight` is 0. */
   target: Leadership | undefined;
   /** How the latest request was sent, and whether it bypassed the session's hold. */
