@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import type { WriteVerdict } from '../../src/node/routing/outcome-query.js';
 import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
-import { encodeReplyMessage } from '../../src/node/routing/wire.js';
+import { encodeReplyMessage, type WireReply } from '../../src/node/routing/wire.js';
 import { bulk } from '../../src/resp/reply.js';
 import { GROUP, RouterHarness } from './router-harness.js';
 
@@ -60,6 +60,29 @@ test('a write is uncertain only after every replica has said that it cannot tell
   await harness.clock.pass(100);
   assert.deepEqual(harness.replies, ['a -> unknown']);
 });
+
+for (const [ending, expected] of [
+  ['ends', 'xxxxxxxxxxy'],
+  ['stops', 'unknown'],
+])
+  test(`a write in doubt waits while its large reply is arriving, until that ${ending}`, async () => {
+    const harness = withLeader('a', 'b');
+    const [large, other] = harness.sent.map(({ request }) => request.requestId) as [number, number];
+    const reply = (message: WireReply) => harness.forwarder.onReply(encodeReplyMessage(message));
+    reply({ kind: 'part', requestId: large, bytes: Buffer.from('$11\r\n') });
+    reply({ kind: 'unknown', requestId: other });
+    for (const node of [2, 3])
+      answer(harness, node, [{ kind: 'unknown', sequence: idOf(harness, 0).sequence }]);
+    for (let part = 0; part < 10; part++) {
+      await harness.clock.pass(100);
+      reply({ kind: 'part', requestId: large, bytes: Buffer.from('x') });
+    }
+    assert.deepEqual(harness.replies, []);
+    if (ending === 'ends')
+      reply({ kind: 'done', requestId: large, replies: [Buffer.from('y\r\n')], at: { index: 9, term: 1 } });
+    await harness.clock.pass(1000);
+    assert.deepEqual(harness.replies, [`a -> ${expected}`]);
+  });
 
 test('without a verdict, a write is uncertain after the request timeout and is never sent again', async () => {
   const harness = withLeader('a');

@@ -20,6 +20,8 @@ export interface InDoubtWritesDeps {
   nodesToAsk(groupId: number): readonly NodeId[];
   /** Sends a query. The reply, if there is one, must be passed to `onVerdicts`. */
   ask(node: NodeId, groupId: number, query: OutcomeQuery): void;
+  /** Whether parts of the leader's own reply are still arriving. */
+  isReplyArriving(attempt: Attempt): boolean;
   complete(attempt: Attempt, outcome: ForwardOutcome): void;
 }
 
@@ -94,12 +96,14 @@ export class InDoubtWrites {
     const { groupId, term, leader } = inquiry;
     const nodes = [...new Set([leader, ...deps.nodesToAsk(groupId)])];
     const nowMs = deps.env.monotonicMs();
-    for (const { attempt, deadlineMs, unknownTo } of inquiry.writes)
-      if (deadlineMs <= nowMs || nodes.every((node) => unknownTo.includes(node)))
+    for (const { attempt, deadlineMs, unknownTo } of inquiry.writes) {
+      const isUnresolvable = deadlineMs <= nowMs || nodes.every((node) => unknownTo.includes(node));
+      if (isUnresolvable && !deps.isReplyArriving(attempt))
         deps.complete(attempt, {
           kind: 'unknown',
           reason: unknownTo.length > 0 ? 'reply_lost' : 'unresolved',
         });
+    }
     const node = nodes[inquiry.round++ % nodes.length]!;
     const all = [...inquiry.writes];
     const asked = all.filter(({ unknownTo }) => !unknownTo.includes(node)).slice(0, WRITES_PER_QUERY_MAX);

@@ -23,7 +23,7 @@ import { InDoubtWrites, type InDoubtWritesDeps, inquiryKey } from './in-doubt-wr
 import { acceptsErrorReply } from './payload.js';
 import { decodePeerReply, throwTruncatedReply } from './peer-reply.js';
 
-export interface OutstandingRequestsDeps extends Omit<InDoubtWritesDeps, 'complete'> {
+export interface OutstandingRequestsDeps extends Omit<InDoubtWritesDeps, 'complete' | 'isReplyArriving'> {
   readonly env: Pick<Env, 'after' | 'monotonicMs' | 'memory'>;
   readonly timeoutMs: number;
   readonly scheduler: Pick<FairScheduler, 'runInOrder'>;
@@ -32,7 +32,15 @@ export interface OutstandingRequestsDeps extends Omit<InDoubtWritesDeps, 'comple
   appliedPosition(groupId: number): ApplyProgress | undefined;
 }
 
+interface PartialReply {
+  readonly reader: ChunkedReplyReader;
+  readonly memory: Reservation;
+  lastPartMs: number;
+}
+
 const SWEEP_INTERVAL_MS = 250;
+/** A large reply counts as arriving until this long after its latest part. */
+const PART_GAP_MS_MAX = 500;
 /** The time for resolving a write that has already waited for the whole request timeout. */
 const LATE_INQUIRY_MS = 500;
 const UNKNOWN: ForwardOutcome = { kind: 'unknown', reason: 'untracked' };
@@ -46,7 +54,7 @@ export class OutstandingRequests {
   /** For each group, the entry of the write that completed last. */
   private readonly lastWrites = new Map<number, LogPosition>();
   /** The readers of large replies that have arrived only in part, by request id. */
-  private readonly partialReplies = new Map<number, { reader: ChunkedReplyReader; memory: Reservation }>();
+  private readonly partialReplies = new Map<number, PartialReply>();
   private readonly timeouts = new Map<NodeId, StallTimeout>();
   /** The peers that have sent any reply since the last sweep. */
   private readonly responsivePeers = new Set<NodeId>();
@@ -55,7 +63,14 @@ export class OutstandingRequests {
   private sweepTimer: Timer | undefined;
 
   constructor(private readonly deps: OutstandingRequestsDeps) {
-    this.inDoubt = new InDoubtWrites({ ...deps, complete: (attempt, outcome) => this.end(attempt, outcome) });
+    this.inDoubt = new InDoubtWrites({
+      ...deps,
+      isReplyArriving: ({ requestId }) => {
+        const partial = this.partialReplies.get(requestId);
+        return partial !== undefined && deps.env.monotonicMs() - partial.lastPartMs < PART_GAP_MS_MAX;
+      },
+      complete: (attempt, outcome) => this.end(attempt, outcome),
+    });
   }
 
   get size(): number {
@@ -121,7 +136,9 @@ export class OutstandingRequests {
     const partial = this.partialReplies.get(requestId) ?? {
       reader: new ChunkedReplyReader(),
       memory: new Reservation(account),
+      lastPartMs: 0,
     };
+    partial.lastPartMs = this.deps.env.monotonicMs();
     this.partialReplies.set(requestId, partial);
     const { kind, body } = attempt.request;
     if (!account.admits(bytes.length, partial.memory.bytes) && kind === 'read' && acceptsErrorReply(body))
