@@ -135,6 +135,8 @@ export const SCRIPT_COPY_LIMIT_LEVEL = 8;
 export const LOCK_WITHOUT_RECORDS_LEVEL = 8;
 /** From this level on, `XDELEX ... ACKED` reports an unacknowledged id even if it has no entry, as Redis does. */
 export const XDELEX_PENDING_LEVEL = 8;
+/** From this level on, an `HGETEX` that deletes a repeated field returns its value only once, as Redis does. */
+export const HGETEX_DELETION_LEVEL = 8;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

@@ -47,6 +47,8 @@ export const replyScenarios: readonly Scenario[] = [
       hget h f => "v" || "w"
       hsetex h pxat 70368744177663 fields 1 f w => :1
       hpexpiretime h fields 1 f => [:70368744177663]
+      hset h g w => :1
+      hgetex h pxat 1 fields 2 g g => ["w", nil] || ["w", "w"]
       pexpireat h 9007199254740991 => :1
       pexpiretime h => :9007199254740991`,
   },

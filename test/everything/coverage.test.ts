@@ -32,7 +32,7 @@ const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', str
   bloom: 'PROBABILISTIC_TYPES',
   transactions: 'DIST_TXN SHARED_LOCKS READ_VALIDATION PATTERN_CLAIMS',
   indexes: 'SEARCH SEGMENTS SKIP_INITIAL_SCAN TXN_DROPS_INDEXES',
-  hash: 'UNCHANGED_HASH_WRITES',
+  hash: 'UNCHANGED_HASH_WRITES HGETEX_DELETION',
   'async tables': 'TERM_QUERY',
   'size limits': 'TABLE_LIMITS MEASURED_USAGE ACCESS_HISTORY SetTableLimit',
   acl: 'USERS',

@@ -6,6 +6,7 @@
  * A field that is given twice is processed twice, as if by two commands.
  */
 
+import { HGETEX_DELETION_LEVEL } from '../../cluster/features.js';
 import { FIELD_EXPIRY_MS_MAX } from '../../rdb/value.js';
 import { array, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { EditableFields, Pair, ReadContext, Txn, WriteContext } from '../../slot/model/txn.js';
@@ -169,6 +170,18 @@ function requestedExpiry({ expiry }: AccessOptions, nowMs: number, command: stri
   return expiry && parseFieldExpireAt(expiry.time, expiry.unit, nowMs, command);
 }
 
+/** A field that is given twice no longer exists the second time. */
+function deletedValuesReply(fields: readonly Buffer[], values: ReturnType<EditableFields['getAll']>): Reply {
+  const deleted = new Set<string>();
+  return array(
+    fields.map((field, i) => {
+      if (deleted.has(toLatin1(field))) return NULL;
+      deleted.add(toLatin1(field));
+      return valueReply(values[i]);
+    }),
+  );
+}
+
 const hgetex = {
   name: 'hgetex',
   summary: 'Returns the values of fields, and sets or removes their expiration.',
@@ -193,7 +206,8 @@ const hgetex = {
       const expiries = hash.expiries(existing);
       persist(hash, deduplicate(existing.filter((_, i) => expiries[i] !== undefined)));
     }
-    return array(values.map(valueReply));
+    const deletes = atMs !== undefined && atMs <= nowMs && ctx.featureLevel >= HGETEX_DELETION_LEVEL;
+    return deletes ? deletedValuesReply(fields, values) : array(values.map(valueReply));
   },
 } as const satisfies WriteCommand;
 
@@ -255,14 +269,8 @@ const hgetdel = {
     const fields = parseFieldsClause(args);
     const hash = editHash(txn, args[1]!);
     const values = hash.getAll(fields);
-    const deleted = new Set<string>();
-    const replies = fields.map((field, i) => {
-      if (deleted.has(toLatin1(field))) return NULL;
-      deleted.add(toLatin1(field));
-      return valueReply(values[i]);
-    });
-    hash.deleteAll([...deleted].map(fromLatin1));
-    return array(replies);
+    hash.deleteAll(deduplicate(fields));
+    return deletedValuesReply(fields, values);
   },
 } as const satisfies WriteCommand;
 
