@@ -84,6 +84,26 @@ for (const [ending, expected] of [
     assert.deepEqual(harness.replies, [`a -> ${expected}`]);
   });
 
+test('a write in doubt waits behind the large reply to another write, until the request timeout', async () => {
+  const harness = withLeader('a', 'b');
+  const [large, other] = harness.sent.map(({ request }) => request.requestId) as [number, number];
+  const reply = (message: WireReply) => harness.forwarder.onReply(encodeReplyMessage(message));
+  const stream = async (parts: number): Promise<void> => {
+    for (let part = 0; part < parts; part++) {
+      await harness.clock.pass(100);
+      reply({ kind: 'part', requestId: large, bytes: Buffer.from('x') });
+    }
+  };
+  reply({ kind: 'part', requestId: large, bytes: Buffer.from('$1000\r\n') });
+  reply({ kind: 'unknown', requestId: other });
+  for (const node of [2, 3])
+    answer(harness, node, [{ kind: 'unknown', sequence: idOf(harness, 1).sequence }]);
+  await stream(40);
+  assert.deepEqual(harness.replies, []);
+  await stream(20);
+  assert.deepEqual(harness.replies, ['b -> unknown']);
+});
+
 test('without a verdict, a write is uncertain after the request timeout and is never sent again', async () => {
   const harness = withLeader('a');
   harness.down(2);

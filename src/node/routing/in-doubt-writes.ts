@@ -22,6 +22,8 @@ export interface InDoubtWritesDeps {
   ask(node: NodeId, groupId: number, query: OutcomeQuery): void;
   /** Whether parts of the leader's own reply are still arriving. */
   isReplyArriving(attempt: Attempt): boolean;
+  /** Whether parts of any large reply are arriving from the peer. Other large replies wait behind it. */
+  isPeerStreaming(peer: NodeId): boolean;
   complete(attempt: Attempt, outcome: ForwardOutcome): void;
 }
 
@@ -97,8 +99,8 @@ export class InDoubtWrites {
     const nodes = [...new Set([leader, ...deps.nodesToAsk(groupId)])];
     const nowMs = deps.env.monotonicMs();
     for (const { attempt, deadlineMs, unknownTo } of inquiry.writes) {
-      const isUnresolvable = deadlineMs <= nowMs || nodes.every((node) => unknownTo.includes(node));
-      if (isUnresolvable && !deps.isReplyArriving(attempt))
+      const isLost = nodes.every((node) => unknownTo.includes(node)) && !deps.isPeerStreaming(leader);
+      if ((isLost || deadlineMs <= nowMs) && !deps.isReplyArriving(attempt))
         deps.complete(attempt, {
           kind: 'unknown',
           reason: unknownTo.length > 0 ? 'reply_lost' : 'unresolved',

@@ -23,7 +23,8 @@ import { InDoubtWrites, type InDoubtWritesDeps, inquiryKey } from './in-doubt-wr
 import { acceptsErrorReply } from './payload.js';
 import { decodePeerReply, throwTruncatedReply } from './peer-reply.js';
 
-export interface OutstandingRequestsDeps extends Omit<InDoubtWritesDeps, 'complete' | 'isReplyArriving'> {
+export interface OutstandingRequestsDeps
+  extends Omit<InDoubtWritesDeps, 'complete' | 'isReplyArriving' | 'isPeerStreaming'> {
   readonly env: Pick<Env, 'after' | 'monotonicMs' | 'memory'>;
   readonly timeoutMs: number;
   readonly scheduler: Pick<FairScheduler, 'runInOrder'>;
@@ -55,6 +56,8 @@ export class OutstandingRequests {
   private readonly lastWrites = new Map<number, LogPosition>();
   /** The readers of large replies that have arrived only in part, by request id. */
   private readonly partialReplies = new Map<number, PartialReply>();
+  /** When each peer last sent a part of any large reply. */
+  private readonly lastPartMs = new Map<NodeId, number>();
   private readonly timeouts = new Map<NodeId, StallTimeout>();
   /** The peers that have sent any reply since the last sweep. */
   private readonly responsivePeers = new Set<NodeId>();
@@ -63,12 +66,12 @@ export class OutstandingRequests {
   private sweepTimer: Timer | undefined;
 
   constructor(private readonly deps: OutstandingRequestsDeps) {
+    const isRecent = (atMs: number | undefined): boolean =>
+      atMs !== undefined && deps.env.monotonicMs() - atMs < PART_GAP_MS_MAX;
     this.inDoubt = new InDoubtWrites({
       ...deps,
-      isReplyArriving: ({ requestId }) => {
-        const partial = this.partialReplies.get(requestId);
-        return partial !== undefined && deps.env.monotonicMs() - partial.lastPartMs < PART_GAP_MS_MAX;
-      },
+      isReplyArriving: ({ requestId }) => isRecent(this.partialReplies.get(requestId)?.lastPartMs),
+      isPeerStreaming: (peer) => isRecent(this.lastPartMs.get(peer)),
       complete: (attempt, outcome) => this.end(attempt, outcome),
     });
   }
@@ -139,6 +142,7 @@ export class OutstandingRequests {
       lastPartMs: 0,
     };
     partial.lastPartMs = this.deps.env.monotonicMs();
+    this.lastPartMs.set(attempt.peer, partial.lastPartMs);
     this.partialReplies.set(requestId, partial);
     const { kind, body } = attempt.request;
     if (!account.admits(bytes.length, partial.memory.bytes) && kind === 'read' && acceptsErrorReply(body))
