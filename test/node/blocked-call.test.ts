@@ -35,6 +35,7 @@ class BlockedCallHarness {
       {
         env: this.env,
         calls: this.calls,
+        scheduler: { defer: (run) => this.env.defer(run), isTimeUp: () => false },
         queue: { name: 's', execute: (groupId, request) => this.take(groupId, request) },
         leave: (node, groupId, _session, part) => void this.log.push(`leave ${node} ${groupId} ${part}`),
         rejection: () => this.rejection,
@@ -67,6 +68,15 @@ class BlockedCallHarness {
     this.pending.push({ groupId, request });
   }
 }
+
+test('a call that has been tried in one slot sees a rejection before it takes an element in the next', () => {
+  const harness = new BlockedCallHarness();
+  const call = harness.wait([1, 2]);
+  harness.rejection = { kind: 'error', text: 'NOPERM no longer allowed' };
+  call.wake(2, 1);
+  harness.reply(NOTHING);
+  assert.equal(harness.newEvents, 'write 1, leave 1 1 0, told NOPERM');
+});
 
 function formatReply(reply: Completion): string {
   if (reply.kind === 'bulk') return reply.bytes.toString();

@@ -383,10 +383,11 @@ export class SlotRequests implements CommandSender {
     respond: OnReply,
     restart: () => boolean = () => false,
   ): void {
-    const { random } = this.deps.router.env;
+    const { env, forwarder } = this.deps.router;
+    const deps = { random: env.random, scheduler: forwarder.scheduler };
     const sendPart: SendPart = (at, argv, done) =>
       this.route(tableOf(at), plan.parts[at]!.slot, spec, argv, done);
-    scatterGather(spec, plan, random, sendPart, respond, (at) => isByRange(tableOf(at)), restart);
+    scatterGather(spec, plan, deps, sendPart, respond, (at) => isByRange(tableOf(at)), restart);
   }
 }
 

@@ -140,6 +140,8 @@ export class Forwarder {
   private readonly droppedReplies: DroppedReplies;
   /** The blocked calls of this node's clients. */
   readonly blocked: BlockedCalls;
+  /** Spreads long routing work over event loop iterations. */
+  readonly scheduler: FairScheduler;
 
   constructor(
     private readonly env: Env,
@@ -158,6 +160,7 @@ export class Forwarder {
       undefined,
       () => env.loopIterationMs(),
     );
+    this.scheduler = scheduler;
     this.outstanding = new OutstandingRequests({
       env,
       scheduler,

@@ -13,6 +13,7 @@ import { NULL, type Reply } from '../../resp/reply.js';
 import type { Random } from '../../runtime/random.js';
 import { toArgs } from '../../util/bytes.js';
 import type { RouteOutcome } from './route.js';
+import { createStepLoop, type StepScheduler } from './step-loop.js';
 
 /** Number of keys that one read examines. This takes one or two milliseconds of the slot's time. */
 const SCAN_COUNT = 1000;
@@ -28,12 +29,14 @@ export type SendCommand = (argv: Args, done: (outcome: RouteOutcome) => void) =>
 export function scanAllKeys(
   pattern: Buffer,
   isByRange: boolean,
+  scheduler: StepScheduler,
   send: SendCommand,
   done: (outcome: RouteOutcome) => void,
   stopAtFirstMatch = false,
 ): void {
   const found = new ListBuilder('array');
-  const scanFromCursor = (cursor: Buffer): void => {
+  let cursor = isByRange ? inclusiveBound('') : Buffer.from('0');
+  const scanPage = createStepLoop(() => {
     send(toArgs('SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_COUNT)), (outcome) => {
       const reply = outcome.kind === 'done' ? outcome.replies[0] : undefined;
       const [nextCursor, keys] = reply?.kind === 'array' ? reply.items : [];
@@ -41,16 +44,20 @@ export function scanAllKeys(
       for (const key of keys.items) found.add(key);
       const isDone =
         nextCursor.bytes.toString('latin1') === '0' || (stopAtFirstMatch && keys.items.length > 0);
-      if (isDone) done({ kind: 'done', replies: [found.finish()] });
-      else scanFromCursor(nextCursor.bytes);
+      if (isDone) return done({ kind: 'done', replies: [found.finish()] });
+      cursor = nextCursor.bytes;
+      scanPage();
     });
-  };
-  scanFromCursor(isByRange ? inclusiveBound('') : Buffer.from('0'));
+  }, scheduler);
+  // The scans of all slots start together, so even a first page may have to wait.
+  if (scheduler.isTimeUp()) scheduler.defer(scanPage);
+  else scanPage();
 }
 
 /** The slots that a command covers, addressed by their index in the command's plan. */
 export interface ScannedSlots {
   readonly count: number;
+  readonly scheduler: StepScheduler;
   isByRange(at: number): boolean;
   send(at: number, argv: Args, done: (outcome: RouteOutcome) => void): void;
 }
@@ -65,7 +72,7 @@ export function findAnyKey(slots: ScannedSlots, random: Random, done: (outcome: 
     for (let at = 0; at < slots.count; at++) {
       const send: SendCommand = (argv, onDone) => slots.send(at, argv, onDone);
       const outcome = await new Promise<RouteOutcome>((onDone) =>
-        scanAllKeys(MATCH_ALL, slots.isByRange(at), send, onDone, true),
+        scanAllKeys(MATCH_ALL, slots.isByRange(at), slots.scheduler, send, onDone, true),
       );
       const keys = outcome.kind === 'done' ? outcome.replies[0] : undefined;
       if (keys?.kind !== 'array') return outcome;
@@ -90,6 +97,11 @@ export class KeysScanQueue {
   /** The scans that have not started, by name, oldest first. */
   private readonly waiting = new Map<string, { readonly scan: KeysScan; readonly callbacks: OnReply[] }>();
   private isScanning = false;
+  private readonly startNext: () => void;
+
+  constructor(scheduler: StepScheduler) {
+    this.startNext = createStepLoop(() => this.startOldest(), scheduler);
+  }
 
   /** Queues a scan. Scans with the same `name` must produce the same reply. */
   enqueue(name: string, scan: KeysScan, onReply: OnReply): void {
@@ -99,7 +111,7 @@ export class KeysScanQueue {
     if (!this.isScanning) this.startNext();
   }
 
-  private startNext(): void {
+  private startOldest(): void {
     const [name, entry] = this.waiting.entries().next().value ?? [];
     this.isScanning = entry !== undefined;
     if (entry === undefined) return;

@@ -14,6 +14,7 @@ import { toArgs } from '../../util/bytes.js';
 import { pushAll } from '../../util/lists.js';
 import type { RouteOutcome } from './route.js';
 import { slotsInRange } from './scan-routing.js';
+import { createStepLoop } from './step-loop.js';
 
 interface RangeScanCallbacks {
   readonly send: (slot: number, argv: Args, done: (outcome: RouteOutcome) => void) => void;
@@ -33,8 +34,9 @@ export function scanRange(
   const found: Reply[] = [];
   const finish = (next: Buffer | undefined): void =>
     done({ kind: 'done', replies: [rangePageReply(found, next)] });
-  const readSlot = (at: number): void => {
-    const slot = slots[at];
+  let at = 0;
+  const readNextSlot = createStepLoop(() => {
+    const slot = slots[at++];
     if (slot === undefined) return finish(undefined);
     if (found.length >= count) return finish(resumeBound(intervalOf(table, slot), isBackwards));
     // The last COUNT option takes precedence.
@@ -46,10 +48,10 @@ export function scanRange(
       if (next === undefined || items?.kind !== 'array') return done(outcome);
       pushAll(found, items.items);
       if (next.kind === 'bulk') finish(next.bytes);
-      else readSlot(at + 1);
+      else readNextSlot();
     });
-  };
-  readSlot(0);
+  });
+  readNextSlot();
 }
 
 /**

@@ -31,7 +31,7 @@ export interface RoutingNode {
 }
 
 export class Router {
-  readonly keysScans = new KeysScanQueue();
+  readonly keysScans: KeysScanQueue;
   readonly asyncCommits: AsyncCommits;
 
   constructor(
@@ -43,6 +43,7 @@ export class Router {
     readonly settings: RouterSettings,
     readonly tracer?: Tracer,
   ) {
+    this.keysScans = new KeysScanQueue(forwarder.scheduler);
     this.asyncCommits = new AsyncCommits(env, forwarder);
   }
 

@@ -21,6 +21,7 @@ import { outcomeToReply } from './error-replies.js';
 import { findAnyKey, scanAllKeys } from './keys-scan.js';
 import type { RouteOutcome } from './route.js';
 import { findCursorSlot, patternRange, slotsInRange } from './scan-routing.js';
+import type { StepScheduler } from './step-loop.js';
 
 export interface SlotPart {
   readonly slot: number;
@@ -134,7 +135,7 @@ export function planOverTables(
 export function scatterGather(
   spec: CommandSpec,
   plan: Plan & { kind: 'parts' },
-  random: Random,
+  { random, scheduler }: { readonly random: Random; readonly scheduler: StepScheduler },
   send: SendPart,
   onReply: (reply: Reply) => void,
   isByRange: (part: number) => boolean,
@@ -154,14 +155,14 @@ export function scatterGather(
     plan.parts,
     ({ argv }, at, onDone) => {
       if (spec.routing === 'listKeys')
-        scanAllKeys(argv[1]!, isByRange(at), (page, done) => send(at, page, done), onDone);
+        scanAllKeys(argv[1]!, isByRange(at), scheduler, (page, done) => send(at, page, done), onDone);
       else send(at, argv, onDone);
     },
     (outcomes) => {
       const merged = mergeOutcomes(spec, plan, outcomes, random);
       const foundNone =
         spec.routing === 'randomKey' && merged.kind === 'done' && merged.replies[0]?.kind === 'null';
-      if (foundNone) findAnyKey({ count: plan.parts.length, isByRange, send }, random, finish);
+      if (foundNone) findAnyKey({ count: plan.parts.length, scheduler, isByRange, send }, random, finish);
       else finish(merged, outcomes);
     },
   );

@@ -27,6 +27,7 @@ import { outcomeToReply } from '../../routing/error-replies.js';
 import type { Leadership } from '../../routing/forwarder.js';
 import type { RouteOutcome } from '../../routing/route.js';
 import type { SessionQueue } from '../../routing/session-queue.js';
+import { createStepLoop, type StepScheduler } from '../../routing/step-loop.js';
 
 const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 /** The longest delay that a timer accepts. */
@@ -55,6 +56,7 @@ export interface CallRoute {
 export interface BlockedCallDeps {
   readonly env: Pick<Env, 'after' | 'monotonicMs'>;
   readonly calls: BlockedCalls;
+  readonly scheduler: StepScheduler;
   readonly queue: Pick<SessionQueue, 'execute' | 'name'>;
   /** Removes the client from a leader's wait queue. */
   leave(leaderNodeId: NodeId, groupId: number, session: string, part: number): void;
@@ -96,6 +98,9 @@ export class BlockedCall implements BlockedCallHandle {
   /** When a slot first rejected the call because its keys had moved. */
   private firstMovedAtMs: number | undefined;
   private inFlight: PartState | undefined;
+  /** The number of the part that was sent last. Undefined if anything other than its reply has happened since. */
+  private lastSent: number | undefined;
+  private readonly runSteps: () => void;
   private isFinished = false;
   /** Whether the client's timeout has expired. */
   private isTimedOut = false;
@@ -112,6 +117,7 @@ export class BlockedCall implements BlockedCallHandle {
     private readonly options: CallOptions,
     private readonly respond: ReplyCallback,
   ) {
+    this.runSteps = createStepLoop(() => this.step(), deps.scheduler);
     this.route(false);
   }
 
@@ -195,16 +201,30 @@ export class BlockedCall implements BlockedCallHandle {
   }
 
   private advance(): void {
+    this.lastSent = undefined;
+    this.runSteps();
+  }
+
+  private step(): void {
     if (this.inFlight !== undefined || this.isFinished) return;
     if (this.unblocked !== undefined) return this.end(this.unblocked.completion);
-    const rejection = this.deps.rejection();
+    const { lastSent } = this;
+    const part = this.findDuePart(lastSent ?? 0);
+    // This check examines all keys, so a pass over the parts does not repeat it for each of them.
+    const isMidPass = lastSent !== undefined && part !== undefined && part.number > lastSent;
+    const rejection = isMidPass ? undefined : this.deps.rejection();
     if (rejection !== undefined) return this.end(rejection);
-    const part = this.parts.find(
-      ({ next, wasTried }) => next !== undefined && !(this.isTimedOut && wasTried),
-    );
     if (part === undefined) {
       if (this.isTimedOut) this.end(NULL_ARRAY);
     } else if (this.retryTimer === undefined) this.sendPart(part);
+  }
+
+  private findDuePart(from: number): PartState | undefined {
+    for (let number = from; number < this.parts.length; number++) {
+      const part = this.parts[number]!;
+      if (part.next !== undefined && !(this.isTimedOut && part.wasTried)) return part;
+    }
+    return undefined;
   }
 
   private sendPart(part: PartState): void {
@@ -212,6 +232,7 @@ export class BlockedCall implements BlockedCallHandle {
     const { runCrossSlot } = this;
     part.next = undefined;
     this.inFlight = part;
+    this.lastSent = part.number;
     if (next === 'command' && runCrossSlot !== undefined)
       return void runCrossSlot().then((outcome) => this.handleOutcome(part, next, outcome));
     part.leaderNodeId = undefined;
@@ -255,7 +276,7 @@ export class BlockedCall implements BlockedCallHandle {
     else if (leader === undefined) part.next ??= 'probe';
     part.leaderNodeId = leader?.nodeId ?? part.leaderNodeId;
     if (this.isFinished) this.leaveWaitQueue(part);
-    else this.advance();
+    else this.runSteps();
   }
 
   private handleMoved(outcome: RouteOutcome): void {

@@ -183,6 +183,7 @@ export class BlockedClient {
     return {
       env,
       calls: forwarder.blocked,
+      scheduler: forwarder.scheduler,
       queue: this.session.queue,
       leave(leaderNodeId, groupId, session, part) {
         if (leaderNodeId === nodeId) local.removeWaiter(groupId, session, part);
