@@ -78,6 +78,14 @@ test('a call that has been tried in one slot sees a rejection before it takes an
   assert.equal(harness.newEvents, 'write 1, leave 1 1 0, told NOPERM');
 });
 
+test('a client that closes its sending side during the first pass still has each key tried', () => {
+  const harness = new BlockedCallHarness();
+  harness.wait([1, 2]).timeOut();
+  harness.reply(NOTHING);
+  harness.reply(done('element'));
+  assert.equal(harness.newEvents, 'write 1, write 2, leave 1 1 0, told element');
+});
+
 function formatReply(reply: Completion): string {
   if (reply.kind === 'bulk') return reply.bytes.toString();
   return reply.kind === 'error' ? reply.text.split(' ')[0]! : reply.kind;

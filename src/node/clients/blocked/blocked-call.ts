@@ -166,26 +166,23 @@ export class BlockedCall implements BlockedCallHandle {
   }
 
   disconnect(): void {
-    this.abort(CLOSE);
+    if (this.isFinished) return;
+    this.unblocked ??= { completion: CLOSE, settle: () => {} };
+    this.advance();
   }
 
   /**
-   * Ends the call with the timeout reply. Used for a client that has closed its sending side but may still
-   * read.
+   * Ends the call with the timeout reply, once each key has been tried. Also used for a client that has closed its
+   * sending side but may still read.
    */
   timeOut(): void {
-    this.abort(NULL_ARRAY);
+    this.isTimedOut = true;
+    this.advance();
   }
 
   /** Ends the call of a client that has disconnected. A request in flight is left to finish. */
   onDisconnect(): void {
     this.end(CLOSE);
-  }
-
-  private abort(completion: Completion): void {
-    if (this.isFinished) return;
-    this.unblocked ??= { completion, settle: () => {} };
-    this.advance();
   }
 
   private scheduleTimeout(deadlineMs: number): void {
@@ -196,8 +193,7 @@ export class BlockedCall implements BlockedCallHandle {
       );
       return;
     }
-    this.isTimedOut = true;
-    this.advance();
+    this.timeOut();
   }
 
   private advance(): void {
