@@ -68,7 +68,7 @@ for (const [ending, expected] of [
   test(`a write in doubt waits while its large reply is arriving, until that ${ending}`, async () => {
     const harness = withLeader('a', 'b');
     const [large, other] = harness.sent.map(({ request }) => request.requestId) as [number, number];
-    const reply = (message: WireReply) => harness.forwarder.onReply(encodeReplyMessage(message));
+    const reply = (message: WireReply) => harness.forwarder.onReply(encodeReplyMessage(message), 2);
     reply({ kind: 'part', requestId: large, bytes: Buffer.from('$11\r\n') });
     reply({ kind: 'unknown', requestId: other });
     for (const node of [2, 3])
@@ -87,7 +87,7 @@ for (const [ending, expected] of [
 test('a write in doubt waits behind the large reply to another write, until the request timeout', async () => {
   const harness = withLeader('a', 'b');
   const [large, other] = harness.sent.map(({ request }) => request.requestId) as [number, number];
-  const reply = (message: WireReply) => harness.forwarder.onReply(encodeReplyMessage(message));
+  const reply = (message: WireReply) => harness.forwarder.onReply(encodeReplyMessage(message), 2);
   const stream = async (parts: number): Promise<void> => {
     for (let part = 0; part < parts; part++) {
       await harness.clock.pass(100);

@@ -375,7 +375,7 @@ export class Forwarder {
         this.termQueries.get(reply.requestId)?.(reply.progress);
         break;
       case 'part':
-        this.outstanding.addPart(reply.requestId, reply.bytes);
+        this.outstanding.addPart(from, reply.requestId, reply.bytes);
         break;
       case 'done': {
         const { requestId, at: logPosition } = reply;

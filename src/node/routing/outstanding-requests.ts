@@ -131,7 +131,9 @@ export class OutstandingRequests {
   /**
    * Decodes each part of a large reply on arrival, so that little work remains when the last part arrives.
    */
-  addPart(requestId: number, bytes: Buffer): void {
+  addPart(from: NodeId, requestId: number, bytes: Buffer): void {
+    const nowMs = this.deps.env.monotonicMs();
+    this.lastPartMs.set(from, nowMs);
     const attempt = this.requests.get(requestId);
     if (attempt === undefined) return;
     this.responsivePeers.add(attempt.peer);
@@ -141,8 +143,7 @@ export class OutstandingRequests {
       memory: new Reservation(account),
       lastPartMs: 0,
     };
-    partial.lastPartMs = this.deps.env.monotonicMs();
-    this.lastPartMs.set(attempt.peer, partial.lastPartMs);
+    partial.lastPartMs = nowMs;
     this.partialReplies.set(requestId, partial);
     const { kind, body } = attempt.request;
     if (!account.admits(bytes.length, partial.memory.bytes) && kind === 'read' && acceptsErrorReply(body))
