@@ -117,7 +117,8 @@ export class FairScheduler {
   private runFlushes(): void {
     const { pendingFlushes } = this;
     this.pendingFlushes = [];
-    this.runOrDefer(pendingFlushes);
+    // These go behind the starved clients, which a steady stream of flushes would otherwise keep waiting.
+    for (const run of this.runUntilTimeUp(pendingFlushes)) this.deferFirst(run);
   }
 
   private schedule(): void {
@@ -153,7 +154,8 @@ export class FairScheduler {
   private runOrDefer(callbacks: readonly (() => void)[]): void {
     const remaining = this.runUntilTimeUp(callbacks);
     if (remaining.length === 0) return;
-    this.starved = [...remaining, ...this.starved];
+    // Those that ran without making progress were ahead of the remaining ones, and keep their place.
+    this.starved = [...this.starved, ...remaining];
     this.schedule();
   }
 }

@@ -193,3 +193,50 @@ for (const method of ['defer', 'flush', 'runInOrder'] as const)
     assert.ok(maxPerIteration < 50, `${maxPerIteration} tasks in one iteration`);
     assert.deepEqual(done, submitted);
   });
+
+test('a client that is waiting for its turn is not overtaken by later flushes', () => {
+  const afterCallback: (() => void)[] = [];
+  const deferred: (() => void)[] = [];
+  const scheduler = new FairScheduler(
+    (run) => void deferred.push(run),
+    undefined,
+    (run) => void afterCallback.push(run),
+    () => 100,
+  );
+  const order: string[] = [];
+  scheduler.deferFirst(() => order.push('client'));
+  for (let at = 0; at < 100; at++) scheduler.flush(() => order.push('flush'));
+  afterCallback.shift()!();
+  const flushedAtOnce = order.length;
+  while (deferred.length > 0) deferred.shift()!();
+  assert.ok(flushedAtOnce < 100);
+  assert.deepEqual([order.indexOf('client'), order.length], [flushedAtOnce, 101]);
+});
+
+test('a client that finds the time used up keeps its place ahead of those that did not run', () => {
+  const deferred: (() => void)[] = [];
+  let elapsedMs = 0;
+  const scheduler = new FairScheduler(
+    (run) => void deferred.push(run),
+    undefined,
+    undefined,
+    () => elapsedMs,
+  );
+  const order: string[] = [];
+  const client = (): void => {
+    if (scheduler.isBudgetSpent) scheduler.deferFirst(client);
+    else order.push('client');
+  };
+  const slowFlush = (): void => {
+    elapsedMs += 100;
+    order.push('flush');
+  };
+  scheduler.deferFirst(slowFlush);
+  scheduler.deferFirst(client);
+  for (let at = 0; at < 100; at++) scheduler.deferFirst(slowFlush);
+  deferred.shift()!();
+  const ranAtOnce = order.length;
+  elapsedMs = 0;
+  deferred.shift()!();
+  assert.equal(order.indexOf('client'), ranAtOnce);
+});
