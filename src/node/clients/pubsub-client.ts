@@ -13,6 +13,7 @@ import type { Request } from '../../commands/core/command-table.js';
 import type { ChannelKind, PubSubView } from '../../commands/server/session.js';
 import type { Connection } from '../../resp/connection.js';
 import { bulk, error, integer, NULL, type Reply } from '../../resp/reply.js';
+import { valueOrPromise } from '../../util/value-or-promise.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { Subscriber } from '../pubsub/subscriptions.js';
 import { isOfKind, SWITCH_MASTER_TOPIC, type Topic, topicName, toTopic } from '../pubsub/topic.js';
@@ -22,7 +23,6 @@ import type { SessionQueue } from '../routing/session-queue.js';
 import type { Subscription } from '../stats/client-info.js';
 import type { SessionDeps } from './session-deps.js';
 import { ClientTracking, type TrackingContext, type TrackingDeps } from './tracking.js';
-import { valueOrPromise } from './value-or-promise.js';
 
 const NO_TOPICS: ReadonlySet<Topic> = new Set();
 const ZERO_COUNTS = { channel: 0, pattern: 0, shard: 0, prefix: 0 } as const;

@@ -35,6 +35,7 @@ import type { Repeat } from '../../resp/reply-admission.js';
 import type { Timing } from '../../resp/reply-batcher.js';
 import { isLoopback } from '../../rpc/security/credentials.js';
 import type { TableSearch } from '../../search/service.js';
+import { valueOrPromise } from '../../util/value-or-promise.js';
 import { tableLimitView } from '../limits/table-limit-view.js';
 import { LOADING, NOT_AUTHENTICATED, outcomeToReply } from '../routing/error-replies.js';
 import type { ScriptUserOf } from '../routing/send-dist-txn.js';
@@ -61,7 +62,6 @@ import {
 import type { Port, SessionDeps } from './session-deps.js';
 import { SlotRequests } from './slot-requests.js';
 import { Transaction } from './transaction.js';
-import { valueOrPromise } from './value-or-promise.js';
 
 export type { Port, SessionDeps };
 

@@ -12,6 +12,7 @@ import type { TrackingOptions, TrackingState, TrackingView } from '../../command
 import type { Connection } from '../../resp/connection.js';
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
+import { valueOrPromise } from '../../util/value-or-promise.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { Subscriber } from '../pubsub/subscriptions.js';
 import { toTopic } from '../pubsub/topic.js';
@@ -20,7 +21,6 @@ import type { SessionQueue } from '../routing/session-queue.js';
 import type { ClientContext } from './client-context.js';
 import type { ClientRegistry } from './client-registry.js';
 import type { SessionDeps } from './session-deps.js';
-import { valueOrPromise } from './value-or-promise.js';
 
 const NO_SUCH_CLIENT = error('ERR The client ID you want redirect to does not exist');
 /** The channel on which a RESP2 client receives invalidations. */

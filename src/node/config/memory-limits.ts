@@ -46,7 +46,13 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
       : Math.max(heapBytes / 6, config[setting] * unitBytes);
   memory.subscribers.limitBytes = limitFor('subscriberOutputBufferMax', 1);
   memory.tracking.limitBytes = limitFor('trackingTableMaxKeys', TRACKED_KEY_BYTES);
-  for (const account of [memory.scriptCache, memory.scriptTexts, memory.scriptRoutes, memory.pubsubBacklog])
+  for (const account of [
+    memory.scriptCache,
+    memory.scriptTexts,
+    memory.scriptRoutes,
+    memory.pubsubBacklog,
+    memory.pubsubDeliveries,
+  ])
     account.limitBytes = Math.min(account.limitBytes, totalBytes / 16);
 }
 

@@ -30,10 +30,12 @@ import type { Notice } from '../../slot/model/txn.js';
 import type { NoticeSource } from '../../slot/slot-deps.js';
 import type { Invalidation } from '../../slot/state/client-tracking.js';
 import { FormatError } from '../../util/bytes.js';
+import { valueOrPromise } from '../../util/value-or-promise.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { Backlog } from './backlog.js';
 import { BacklogCursors } from './backlog-cursors.js';
 import { CountAggregator } from './count-aggregator.js';
+import { DeliveryQueue } from './delivery-queue.js';
 import { DuplicateFilter } from './duplicate-filter.js';
 import { KeyspaceEventConfig } from './keyspace-events.js';
 import { type Subscriber, Subscriptions } from './subscriptions.js';
@@ -86,6 +88,7 @@ export class PubSub {
   private readonly peers = new Set<NodeId>();
   private memberIds: ReadonlySet<NodeId> = new Set();
   private readonly duplicates = new DuplicateFilter();
+  private readonly deliveries: DeliveryQueue;
   private readonly announcer: TopicAnnouncer;
   private readonly countAggregator: CountAggregator;
   private readonly events: KeyspaceEventConfig;
@@ -107,6 +110,7 @@ export class PubSub {
     settings: PubSubSettings = { keyEvents: new KeyspaceEventConfig(), trackingTableMaxKeys: 1_000_000 },
   ) {
     this.localSubscriptions = new Subscriptions(env);
+    this.deliveries = new DeliveryQueue(env, this.localSubscriptions);
     this.trackingTable = new TrackingTable(settings, env.memory.tracking);
     this.events = settings.keyEvents;
     this.needsKeyEvents = this.events.isOn;
@@ -149,14 +153,18 @@ export class PubSub {
 
   /**
    * Publishes a message and returns the number of clients that received it. The result is synchronous if all
-   * of them are on this node. The last parameter is the publishing client, which may be a subscriber itself.
+   * of them are on this node and no earlier message is waiting. The last parameter is the publishing client, which
+   * may be a subscriber itself.
    */
   publish(topic: Topic, payload: Buffer, publisher?: Subscriber): number | Promise<number> {
-    const localCount = this.localSubscriptions.deliver(topic, payload, { sender: publisher });
-    const counts = this.countAggregator.count([localCount], (id) =>
+    const local = valueOrPromise<number>((done) =>
+      this.deliveries.add(topic, payload, { sender: publisher }, done),
+    );
+    const remote = this.countAggregator.count([0], (id) =>
       this.sendMessage({ kind: 'message', id, topic, payload }),
     );
-    return counts instanceof Promise ? counts.then(([count]) => count!) : localCount;
+    if (typeof local === 'number' && !(remote instanceof Promise)) return local;
+    return Promise.all([local, remote]).then(([localCount, [remoteCount]]) => localCount + remoteCount!);
   }
 
   /** Sends a message to the peers that have subscribers. Returns those to which it could be sent immediately. */
@@ -233,7 +241,7 @@ export class PubSub {
     const isNewHere = entry === undefined || this.duplicates.admit(this.node.nodeId, entry);
     for (const { channel, payload, isSharded } of messages) {
       const topic = toTopic(isSharded ? 'shard' : 'channel', channel);
-      if (isNewHere) this.localSubscriptions.deliver(topic, payload);
+      if (isNewHere) this.deliveries.add(topic, payload, {});
       this.sendMessage(
         entry
           ? { kind: 'entryMessage', entry, topic, payload }
@@ -325,7 +333,7 @@ export class PubSub {
         break;
       case 'message':
       case 'entryMessage':
-        this.reportCount(from, frame, this.deliver(from, frame, 0));
+        this.deliver(from, frame, 0);
         break;
       case 'sequenced':
         this.handleSequenced(from, frame);
@@ -359,7 +367,8 @@ export class PubSub {
     const frame = decodePubSubFrame(payload);
     if (frame.kind !== 'message' && frame.kind !== 'entryMessage')
       throw new FormatError('a sequenced Pub/Sub frame does not contain a message');
-    this.reportCount(from, frame, this.cursors.advance(from, seq) ? this.deliver(from, frame, ageMs) : 0);
+    if (this.cursors.advance(from, seq)) this.deliver(from, frame, ageMs);
+    else this.reportCount(from, frame, 0);
   }
 
   private handlePosition(from: NodeId, frame: PubSubFrame & { kind: 'position' }): void {
@@ -376,10 +385,12 @@ export class PubSub {
       });
   }
 
-  /** Delivers a peer's message, and returns the number of receivers. */
-  private deliver(from: NodeId, frame: MessageFrame, ageMs: number): number {
-    if (frame.kind === 'entryMessage' && !this.duplicates.admit(from, frame.entry)) return 0;
-    return this.localSubscriptions.deliver(frame.topic, frame.payload, { ageMs });
+  /** Delivers a peer's message, and reports the number of receivers. */
+  private deliver(from: NodeId, frame: MessageFrame, ageMs: number): void {
+    if (frame.kind === 'entryMessage' && !this.duplicates.admit(from, frame.entry)) return;
+    this.deliveries.add(frame.topic, frame.payload, { ageMs }, (count) =>
+      this.reportCount(from, frame, count),
+    );
   }
 
   private reportCount(to: NodeId, frame: MessageFrame, count: number): void {

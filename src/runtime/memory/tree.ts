@@ -35,6 +35,7 @@ export class MemoryTree {
   readonly accessHistory = new MemoryAccount('access-history', this.root);
   readonly retainedReplies = new MemoryAccount('retained-replies', this.root);
   readonly pubsubBacklog = new MemoryAccount('pubsub-backlog', this.root, PUBSUB_BACKLOG_BYTES_MAX);
+  readonly pubsubDeliveries = new MemoryAccount('pubsub-deliveries', this.root, PUBSUB_BACKLOG_BYTES_MAX);
 
   /** This and `peers` return to zero when the node has no clients and no transfers. */
   readonly clients = new MemoryAccount('clients', this.root);
