@@ -63,8 +63,17 @@ export class ProcessTarget implements Target {
     return this.admin.createTable({ name, slots, mode, byRange: isByRange });
   }
 
-  dropTable(table: string): Promise<unknown> {
-    return this.admin.dropTable(table);
+  /** PM may refuse a drop while a slot's leader is down, and then asks for a retry. */
+  async dropTable(table: string): Promise<unknown> {
+    const deadlineMs = Date.now() + SETTLE_MS_MAX;
+    for (;;)
+      try {
+        return await this.admin.dropTable(table);
+      } catch (error) {
+        const isRefused = error instanceof AdminError && error.message.includes('unfinished transactions');
+        if (!isRefused || this.stopped.size === 0 || Date.now() > deadlineMs) throw error;
+        this.count('drop refused');
+      }
   }
 
   setLimit(name: string, sizeLimitBytes: number, evictionPolicy: string): Promise<unknown> {
