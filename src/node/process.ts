@@ -394,7 +394,7 @@ class NodeProcess {
       engineRepair: new LevelRepair(config.dataDir, env.log),
       syncMark: new SyncMarkFile(env, config.dataDir),
       connectPeers: (identity) => this.connectPeers(identity),
-      placement: (registrationKey, identity) => {
+      placement: (registrationKey, identity, epoch) => {
         this.placement = new GrpcPlacementClient({
           addresses: config.pm,
           leaderAddress: () => (this.node as Node | undefined)?.manager.leaderAddress,
@@ -402,6 +402,7 @@ class NodeProcess {
           security,
           env,
           registrationKey,
+          epoch,
           ...(identity === undefined ? {} : { identity }),
           address: advertisedAddress(config),
           onOutdated: (reason) => this.fatal(new Error(reason)),

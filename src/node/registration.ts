@@ -60,7 +60,7 @@ export class Registration {
     if (this.identity !== undefined) await events.onIdentity(this.identity);
     if (routing.published !== TopologyView.empty) await events.onTopology(routing.published);
     const key = await loadOrCreateRegistrationKey(runtime.files, runtime.env.random);
-    this.placement = runtime.placement(key, this.identity);
+    this.placement = runtime.placement(key, this.identity, () => routing.published.epoch);
     this.placement.start({
       onRegistered: (identity) => this.onRegistered(identity),
       onTopology: (topology) => void this.adopt(topology),

@@ -34,7 +34,7 @@ export interface NodeRuntime {
   /** Opens the streams to and from the peers, using this identity. Called once. */
   connectPeers(identity: Identity): Promise<PeerTransport>;
   /** Creates the PM client. `registrationKey` has already been persisted. */
-  placement(registrationKey: string, identity: Identity | undefined): PlacementClient;
+  placement(registrationKey: string, identity: Identity | undefined, epoch: () => number): PlacementClient;
   /** Tests whether a TCP port on another node accepts connections. If this is absent, no ports are probed. */
   canConnect?(host: string, port: number): Promise<boolean>;
   /**

@@ -53,6 +53,8 @@ export interface CatalogOptions {
   fence(): StoreCompare | undefined;
   /** Builds the initial metadata for an empty store. If absent, the store starts with an empty cluster. */
   readonly initialState?: (() => State) | undefined;
+  /** Rejects if the metadata must not be changed (`pm/stale-metadata-guard.ts`). */
+  readonly guard?: () => Promise<void>;
   /** Called after every state change, regardless of which PM made it. */
   onState(state: State): void;
 }
@@ -122,7 +124,13 @@ export class Catalog {
    * the change, or undefined if there is nothing to do. It may be called again after a conflict. The message
    * of an `UNAVAILABLE` error states whether the change may have been applied.
    */
-  commit(decide: (state: State) => Change | undefined): Promise<State> {
+  async commit(decide: (state: State) => Change | undefined): Promise<State> {
+    await this.options.guard?.();
+    return this.commitUnguarded(decide);
+  }
+
+  /** Like `commit`, but `decide` itself must reject stale metadata. */
+  commitUnguarded(decide: (state: State) => Change | undefined): Promise<State> {
     return this.enqueue(async () => {
       for (let attempt = 0; attempt < COMMIT_ATTEMPTS_MAX; attempt++) {
         const committed = await this.tryCommit(decide);

@@ -165,6 +165,7 @@ export class Manager {
       env,
       fence: options.fence,
       initialState: options.initialState,
+      guard: () => this.metadataGuard.check(),
       onState: (state) => this.publishTopology(state),
     });
     const { catalog, nodeRegistry } = this;
@@ -178,16 +179,16 @@ export class Manager {
     this.metadataGuard = metadataGuard;
     this.passwords = new Passwords(catalog, options, env.log, metadataGuard);
     this.tableDrops = new TableDrops(env, catalog, nodeRegistry);
-    this.tableLimits = new TableLimits(catalog, env.log, metadataGuard);
+    this.tableLimits = new TableLimits(catalog, env.log);
     const placementView = (state: State): PlacementView => this.placementView(state);
-    this.tableRestores = new TableRestores(catalog, env.log, metadataGuard, placementView);
-    this.users = new Users(catalog, env.log, metadataGuard);
+    this.tableRestores = new TableRestores(catalog, env.log, placementView);
+    this.users = new Users(catalog, env.log);
     this.nodeChanges = new NodeChanges(env, catalog, nodeRegistry, metadataGuard);
     this.operations = new Operations(env, catalog, nodeRegistry, this.nodeChanges, metadataGuard);
     this.slotRecovery = new SlotRecovery(env, catalog, nodeRegistry, metadataGuard);
-    this.migration = new MetadataMigration(store, catalog, metadataGuard, placementView);
+    this.migration = new MetadataMigration(store, catalog, placementView);
     this.missingNodes = new MissingNodes(env, nodeRegistry, options.sendAddress ?? (async () => {}));
-    this.unsavedBoots = new UnsavedBoots(catalog, nodeRegistry);
+    this.unsavedBoots = new UnsavedBoots((restarted) => this.commitRegistration(restarted), nodeRegistry);
     this.autoSplitter = new AutoSplitter(
       env,
       options.autoSplitLimits ?? { bytes: 0, ops: 0, slots: 0 },
@@ -290,6 +291,7 @@ export class Manager {
     checkNode(registration.address, registration.registrationKey);
     this.foreignClusterGuard.rejectForeignNode(registration.clusterId);
     const known = this.findRegisteredNode(registration);
+    if (known) this.nodeRegistry.noteRegisteredEpoch(registration.epoch ?? 0);
     if (known && isSameNode(known, registration)) {
       if (!isBootRecorded(known, registration.boot)) this.unsavedBoots.save(known.nodeId, registration);
       return this.identity(known.nodeId);
@@ -299,11 +301,19 @@ export class Manager {
       await this.foreignClusterGuard.rejectIfOtherClusterExists(registration.pmAddresses ?? []);
     }
     const { name } = registration.address;
-    const state = await this.catalog.commit((current) => planRegistration(current, registration));
+    const state = await this.commitRegistration(registration);
     const node = lookupRegisteredNode(state, registration);
     invariant(node !== undefined, 'node is missing from the metadata after registration', { name });
     this.options.env.log.info('node registered', { nodeId: node.nodeId, name });
     return this.identity(node.nodeId);
+  }
+
+  /** Does not wait for the nodes' reports, because a node cannot report until it has registered. */
+  private commitRegistration(registration: Registration): Promise<State> {
+    return this.catalog.commitUnguarded((state) => {
+      this.metadataGuard.rejectIfStale('UNAVAILABLE');
+      return planRegistration(state, registration);
+    });
   }
 
   /**
@@ -362,7 +372,6 @@ export class Manager {
    */
   async setReplicas(name: string, replicas: number): Promise<State> {
     checkReplicas(replicas);
-    await this.metadataGuard.check();
     const state = await this.catalog.commit((current) =>
       planSetReplicas(current, name, replicas, this.nodeRegistry),
     );
@@ -375,7 +384,6 @@ export class Manager {
     checkDatabase(number);
     const exists = findDatabaseTable(this.state().tables, number) !== undefined;
     if (exists) return this.state();
-    await this.metadataGuard.check();
     const state = await this.catalog.commit((current) =>
       planCreateDatabase(current, number, this.placementView(current)),
     );

@@ -66,7 +66,6 @@ export class Passwords {
 
   /** Sets whether the default table's password also protects the tables that have none. Returns that table. */
   async share(isShared: boolean): Promise<TableInfo> {
-    await this.metadataGuard.check();
     const state = await this.catalog.commit((current) => {
       const { sharesPassword = false, ...table } = requirePasswordTable(current, DEFAULT_TABLE_NAME);
       if (sharesPassword === isShared) return undefined;

@@ -64,7 +64,7 @@ export class PlannerLoop {
   constructor(
     private readonly env: Pick<Env, 'log'>,
     private readonly catalog: Pick<Catalog, 'commit' | 'state'>,
-    private readonly metadataGuard: Pick<StaleMetadataGuard, 'hasNodeReports' | 'check'>,
+    private readonly metadataGuard: Pick<StaleMetadataGuard, 'hasNodeReports'>,
     /** The planners, in the order in which they run. */
     private readonly planners: readonly Planner[],
   ) {}
@@ -113,7 +113,6 @@ export class PlannerLoop {
   }
 
   private async commitNext(planner: Planner): Promise<void> {
-    await this.metadataGuard.check();
     let action: PlannedAction | undefined;
     await this.catalog.commit((state) => {
       action = planner.next(state);

@@ -2,7 +2,8 @@
  * Keeps the placement manager (PM) from making decisions based on stale metadata. The epoch is the metadata's
  * version, which increases with every change. If any node has seen a later epoch than the metadata store
  * holds, the store was restored from an outdated backup, and its counters would assign ids that are already
- * in use. PM must not change such metadata.
+ * in use. PM must not change such metadata at all: once its epoch has caught up, nodes would adopt it, and
+ * destroy the tables that it lacks.
  *
  * Nodes include their epoch in every report, so a newly elected PM waits up to `REPORT_WAIT_MS` for all nodes
  * to report. Without those reports it would also consider most nodes down. The wait starts once PM has loaded
@@ -74,10 +75,16 @@ export class StaleMetadataGuard {
         );
       await pause(this.env, POLL_MS);
     }
+    this.rejectIfStale('FAILED_PRECONDITION');
+  }
+
+  /** Throws if a node is already known to have seen a later epoch than the store holds. */
+  rejectIfStale(code: PmError['code']): void {
     const seenEpoch = this.nodeRegistry.maxReportedEpoch();
     const { epoch } = this.catalog.requireState().cluster;
-    if (seenEpoch <= epoch) return;
+    // The cache of any other PM may lag behind the store.
+    if (seenEpoch <= epoch || this.fence() === undefined) return;
     const reason = `the metadata store is at epoch ${epoch}, but nodes have already seen epoch ${seenEpoch}: the store was restored from an outdated backup; rebuild the metadata in an empty store with talus pm recover`;
-    throw new PmError('FAILED_PRECONDITION', reason);
+    throw new PmError(code, reason);
   }
 }

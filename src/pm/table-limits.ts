@@ -10,7 +10,6 @@ import type { Log } from '../runtime/env.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
 import { buildTopology, type Change, findTable, type State } from './model.js';
-import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 import { rejectIfManagerTable } from './validate.js';
 
 /** A smaller limit was probably meant in another unit than bytes. */
@@ -20,12 +19,10 @@ export class TableLimits {
   constructor(
     private readonly catalog: Catalog,
     private readonly log: Log,
-    private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
   ) {}
 
   async change(name: string, change: TableLimitChange): Promise<State> {
     validate(name, change);
-    await this.metadataGuard.check();
     const state = await this.catalog.commit((current) => planChange(current, name, change));
     this.log.info('table size limit changed', { name, ...change });
     const { sizeLimitBytes = 0 } = change;

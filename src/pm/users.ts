@@ -11,7 +11,6 @@ import type { Log } from '../runtime/env.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
 import { buildTopology, type Change, DEFAULT_TABLE_NAME, findTable, type State } from './model.js';
-import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 
 /** These limits exist because all users are stored in one record and sent with every full topology. */
 const USERS_MAX = 1000;
@@ -21,7 +20,6 @@ export class Users {
   constructor(
     private readonly catalog: Catalog,
     private readonly log: Log,
-    private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
   ) {}
 
   /**
@@ -29,7 +27,6 @@ export class Users {
    * read it.
    */
   async change(request: UserChange): Promise<{ readonly state: State; readonly isDone: boolean }> {
-    await this.metadataGuard.check();
     let isDone = false;
     const state = await this.catalog.commit((current) => {
       const change = planUserChange(current, request);
@@ -43,7 +40,6 @@ export class Users {
   }
 
   async drop(name: string): Promise<void> {
-    await this.metadataGuard.check();
     await this.catalog.commit(({ users }) => {
       const others = users.filter((user) => user.name !== name);
       if (others.length < users.length) return { users: others };

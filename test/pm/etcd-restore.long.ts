@@ -18,6 +18,9 @@ test('the errors after a restore from an outdated backup lead to a recovery that
   });
   const createTable = (name: string): Promise<string> =>
     admin.createTable({ name, slots: 1 }).then(() => 'created', String);
+  const isAlive = async (name: string): Promise<boolean> =>
+    (await admin.getCluster()).nodes.some((node) => node.name === name && node.alive);
+  await within('the table exists', async () => /created|already exists/.test(await createTable('older')));
   const [data, backup] = [join(etcd.directory, 'etcd'), join(etcd.directory, 'backup')];
   await etcd.kill();
   await cp(data, backup, { recursive: true });
@@ -39,6 +42,16 @@ test('the errors after a restore from an outdated backup lead to a recovery that
     /outdated backup.*talus pm recover/.test(await createTable('rejected')),
   );
 
+  await assert.rejects(admin.dropTable('older'), /outdated backup/);
+  // Recording these restarts would raise the store's epoch above that of the nodes.
+  for (const name of ['node-1', 'node-3', 'node-1', 'node-3']) {
+    await cluster.kill(name, 'SIGTERM');
+    await within(`PM sees that ${name} is down`, async () => !(await isAlive(name)));
+    cluster.startAgain(name);
+    await within(`${name} has registered`, () => isAlive(name));
+  }
+  assert.match(await createTable('rejected'), /outdated backup/);
+
   await cluster.kill('pm-1', 'SIGTERM');
   const config = join(cluster.dataDir, 'pm-1', 'pm.yaml');
   const recover = ['pm', 'recover', '--config', config, '--from-nodes', `127.0.0.1:${cluster.port + 200}`];
@@ -52,6 +65,6 @@ test('the errors after a restore from an outdated backup lead to a recovery that
 
   await within('PM accepts changes', async () => /created|already exists/.test(await createTable('after')));
   const names = (await admin.listTables()).map(({ name }) => name);
-  assert.deepEqual(names.sort(), ['after', 'default', 'newer']);
+  assert.deepEqual(names.sort(), ['after', 'default', 'newer', 'older']);
   assert.match(await call('GET', 'key'), /kept/);
 });

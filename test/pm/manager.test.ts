@@ -324,18 +324,6 @@ test('a password is stored as its hash only', async () => {
   assert.equal(state.tables.at(-1)!.passwordHash, 'hashed:sesame');
 });
 
-test('if nodes have seen a later epoch than the store, the store was rolled back and no new IDs are assigned', async () => {
-  const harness = new PmHarness();
-  const pm = await harness.pm();
-  const [node] = await threeNodes(harness, pm);
-  pm.manager.report({ ...node!.reportOf(() => 1), epoch: 999 });
-  await assert.rejects(
-    harness.clock.settle(pm.manager.createTable(TABLE_SPEC)),
-    rejection('FAILED_PRECONDITION', /outdated backup/),
-  );
-  await assert.rejects(harness.register(pm, 'new'), rejection('FAILED_PRECONDITION', /outdated backup/));
-});
-
 test("a node's new session ends its old one, and closing the old one has no further effect", async () => {
   const harness = new PmHarness();
   const pm = await harness.pm();

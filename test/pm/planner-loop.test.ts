@@ -30,12 +30,7 @@ class Loop {
       return state;
     };
     const planners = nexts.map((next) => ({ failureMessage: 'not yet', isUrgent: false, next }));
-    this.planning = new PlannerLoop(
-      { ...env, log },
-      { state, commit },
-      { hasNodeReports: true, check: async () => {} },
-      planners,
-    );
+    this.planning = new PlannerLoop({ ...env, log }, { state, commit }, { hasNodeReports: true }, planners);
   }
 
   round(): Promise<void> {

@@ -65,6 +65,7 @@ export interface MachineDeps {
     proc: SimProcess,
     key: string,
     identity: Identity | undefined,
+    epoch: () => number,
   ) => PlacementClient;
   /**
    * Hooks for the built-in PM. `prepare` runs before the node opens its data, and `startManager` afterward.
@@ -285,7 +286,7 @@ export class SimMachine {
         this.transport = deps.network.listen(identity.nodeId, proc);
         return this.transport;
       },
-      placement: (key, identity) => deps.placement(this, proc, key, identity),
+      placement: (key, identity, epoch) => deps.placement(this, proc, key, identity, epoch),
       fatal: (reason) => {
         // A full disk is an injected fault, not a bug.
         if (proc.alive && !(reason instanceof DiskFull)) deps.fatal(this, reason);

@@ -194,6 +194,7 @@ export class SimPlacementClient implements PlacementClient {
       readonly name: string;
       readonly zone?: string;
       readonly boot?: Boot;
+      readonly epoch: () => number;
       readonly activity: () => Activity | undefined;
     },
     private readonly registrationKey: string,
@@ -263,7 +264,7 @@ export class SimPlacementClient implements PlacementClient {
     const { registrationKey } = this;
     const { name, zone = '', boot } = this.options;
     const address = { ...addressOf(name, this.placement.isCarried), zone };
-    const known = { ...this.identity, ...(boot && { boot }) };
+    const known = { ...this.identity, ...(boot && { boot }), epoch: this.options.epoch() };
     scheduler.after(this.placement.delayUs(), 'pm register', pm.proc, () => {
       pm.manager.register({ registrationKey, address, ...known, featureLevel }).then(
         (identity) =>

@@ -9,7 +9,6 @@ import type { LeaveRequest, Records } from '../../rpc/admin/move-client.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
 import { decodeState, encodeState, type State } from '../model.js';
-import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
 import { type MetadataStore, StoreError } from '../store.js';
 import type { PlacementView } from '../tables.js';
 import { fillDestination } from './destination.js';
@@ -19,7 +18,6 @@ export class MetadataMigration {
   constructor(
     private readonly store: MetadataStore,
     private readonly catalog: Catalog,
-    private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
     private readonly placementView: (state: State) => PlacementView,
   ) {}
 
@@ -36,7 +34,6 @@ export class MetadataMigration {
         'INVALID_ARGUMENT',
         'move_id: expected the ID of the migration that reserved the destination store',
       );
-    await this.metadataGuard.check();
     const after = await this.catalog.commit((state) => {
       const change = toPm
         ? finalizeSourceForPm(state, toPm)

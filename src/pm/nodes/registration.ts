@@ -24,6 +24,8 @@ export interface Registration {
   readonly boot?: Boot;
   /** The feature level of the node's build. Defaults to `FIRST_LEVEL`. */
   readonly featureLevel?: number;
+  /** The epoch of the node's topology. */
+  readonly epoch?: number;
   /** The addresses of all PMs that the node knows. */
   readonly pmAddresses?: readonly string[];
 }

@@ -76,6 +76,7 @@ export class NodeRegistry {
   changeCount = 0;
   /** The newest report that any node has received from a backup. */
   backup: BackupReport | undefined;
+  private maxRegisteredEpoch = 0;
   private readonly sustainedLoads = new SustainedLoads();
   private readonly nodes = new Map<number, KnownNode>();
   /**
@@ -256,11 +257,15 @@ export class NodeRegistry {
     this.corruptNodes.delete(nodeId);
   }
 
-  /** Returns the highest epoch that any node has reported. */
+  noteRegisteredEpoch(epoch: number): void {
+    this.maxRegisteredEpoch = Math.max(this.maxRegisteredEpoch, epoch);
+  }
+
+  /** Returns the highest epoch that any node has sent in a report or a registration. */
   maxReportedEpoch(): number {
     return maxOf(
       [...this.nodes.values()].map((node) => node.report?.epoch ?? 0),
-      0,
+      this.maxRegisteredEpoch,
     );
   }
 

@@ -4,9 +4,8 @@
  * placement manager would not recognize a copy of the data directory from before that boot as outdated.
  */
 
-import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
-import { planRegistration, type Registration } from './registration.js';
+import type { Registration } from './registration.js';
 import type { NodeRegistry } from './registry.js';
 
 export class UnsavedBoots {
@@ -14,18 +13,16 @@ export class UnsavedBoots {
   private readonly failed = new Map<number, Registration>();
 
   constructor(
-    private readonly catalog: Catalog,
+    private readonly commit: (registration: Registration) => Promise<unknown>,
     private readonly nodeRegistry: Pick<NodeRegistry, 'sessionOf'>,
   ) {}
 
   save(nodeId: number, registration: Registration): void {
     this.failed.delete(nodeId);
-    this.catalog
-      .commit((state) => planRegistration(state, registration))
-      .catch((error: unknown) => {
-        // Other errors are rejections, such as that a later boot has been recorded.
-        if (error instanceof PmError && error.code === 'UNAVAILABLE') this.failed.set(nodeId, registration);
-      });
+    this.commit(registration).catch((error: unknown) => {
+      // Other errors are rejections, such as that a later boot has been recorded.
+      if (error instanceof PmError && error.code === 'UNAVAILABLE') this.failed.set(nodeId, registration);
+    });
   }
 
   /** Skips nodes that have no session with this PM, because another node may have taken over their address. */

@@ -317,7 +317,6 @@ export class Operations {
     goals: readonly OperationGoal[],
     decide: (state: State) => { readonly change: Change; amountOf(goal: OperationGoal): Amount },
   ): Promise<readonly Operation[]> {
-    await this.metadataGuard.check();
     const state = await this.catalog.commit((current) => {
       const newGoals = goals.filter((goal) => findRunningOperation(current.operations, goal) === undefined);
       if (newGoals.length === 0) return undefined;

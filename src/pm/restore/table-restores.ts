@@ -19,7 +19,6 @@ import { acceptsReplicas, type Change, clusterFeatureLevel, findTable, type Stat
 import { countMachines } from '../replica-placement.js';
 import { placementCandidates, replicaCountFields, targetReplicaCount } from '../replicas/replica-count.js';
 import { addSplits, pinSlotCount, type SplitRequest } from '../slots/splits.js';
-import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
 import {
   type PlacementView,
   planCreateDatabase,
@@ -36,7 +35,6 @@ export class TableRestores {
   constructor(
     private readonly catalog: Catalog,
     private readonly log: Log,
-    private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
     private readonly placementView: (state: State) => PlacementView,
   ) {}
 
@@ -45,7 +43,6 @@ export class TableRestores {
     const { name, restoreId } = desired;
     rejectIfManagerTable(name, 'it cannot be restored');
     if (restoreId === undefined) throw new PmError('INVALID_ARGUMENT', 'restore_id: must be set');
-    await this.metadataGuard.check();
     await this.catalog.commit((state) => {
       requireRestoreSupport(clusterFeatureLevel(state));
       const table = findTable(state, name);
@@ -62,7 +59,6 @@ export class TableRestores {
 
   /** Splits the table at the desired boundaries, and then places it like a new one. Resolves to true when done. */
   async spread(desired: TableInfo): Promise<boolean> {
-    await this.metadataGuard.check();
     let isDone = false;
     await this.catalog.commit((state) => {
       isDone = false;
@@ -77,7 +73,6 @@ export class TableRestores {
   }
 
   async finish(tableId: number, restoreId: number): Promise<void> {
-    await this.metadataGuard.check();
     await this.catalog.commit(({ tables }) => {
       const table = tables.find((candidate) => candidate.tableId === tableId);
       if (table !== undefined && table.restoreId === undefined) return undefined;

@@ -76,6 +76,8 @@ export interface PlacementClientOptions {
   readonly address: NodeAddress;
   /** The current boot (process start), which must already be recorded in the data directory. */
   readonly boot?: Boot;
+  /** Returns the epoch of the node's topology. */
+  readonly epoch?: () => number;
   /**
    * Called when PM knows a later boot of this node. The data directory is then a stale copy, and the node
    * must stop.
@@ -286,6 +288,7 @@ export class GrpcPlacementClient implements PlacementClient {
       address,
       ...(boot && { boot }),
       featureLevel: FEATURE_LEVEL,
+      epoch: this.options.epoch?.() ?? 0,
       ...(this.identity === undefined && { pmAddresses: this.options.addresses }),
     };
     const deadlineMs = env.wallMs() + CALL_TIMEOUT_MS;

@@ -33,7 +33,8 @@ export type {
   SessionResponse,
 } from '../generated/placement.js';
 
-export interface RegisterRequest extends WithOptional<Omit<proto.RegisterRequest, 'address'>, 'pmAddresses'> {
+export interface RegisterRequest
+  extends WithOptional<Omit<proto.RegisterRequest, 'address'>, 'pmAddresses' | 'epoch'> {
   readonly address: NodeAddress | null;
 }
 

@@ -263,11 +263,17 @@ export class LargeCluster implements ClientDeps {
         ends: () => {},
         applied: () => {},
       },
-      placement: (machine, proc, key, identity) => {
+      placement: (machine, proc, key, identity, epoch) => {
         const zone = `rack-${this.rackOf(machine)}`;
         // Each node start changes the topology.
         const boot = { number: proc.ownerId, id: String(proc.ownerId) };
-        const options = { name: `node-${number}`, zone, boot, activity: () => machine.activity?.take() };
+        const options = {
+          name: `node-${number}`,
+          zone,
+          boot,
+          epoch,
+          activity: () => machine.activity?.take(),
+        };
         return new SimPlacementClient(this.placement, proc, options, key, identity);
       },
       commandMs: 0,

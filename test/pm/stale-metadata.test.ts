@@ -1,0 +1,83 @@
+/** Tests that PM leaves metadata unchanged if a node has seen a later epoch, as after a restore from an outdated backup. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { address, HarnessNode, PmHarness, registrationKey } from './pm-harness.js';
+import { rejection } from './rejection.js';
+
+const TABLE_SPEC = { name: 'users', slots: 2, replicas: 3, mode: 'quorum' as const };
+const LATER_EPOCH = 999;
+
+async function startCluster() {
+  const harness = new PmHarness();
+  const pm = await harness.pm();
+  const nodes = [];
+  for (const key of ['a', 'b', 'c', 'd']) nodes.push(await harness.node(pm, key));
+  await harness.clock.settle(pm.manager.createTable(TABLE_SPEC));
+  return { harness, pm, node: nodes[0]! };
+}
+
+function restartOfFirstNode(port: number, epoch: number) {
+  const boot = { number: 2, id: 'bb' };
+  return { registrationKey: registrationKey('a'), address: address('a', port), boot, epoch };
+}
+
+test('every change is rejected once a node has reported a later epoch', async () => {
+  const { harness, pm, node } = await startCluster();
+  const { manager } = pm;
+  const drain = await harness.clock.settle(manager.operations.drain('b'));
+  await harness.clock.pass(100);
+  const before = manager.state();
+  manager.report({ ...node.reportOf(() => 1), epoch: LATER_EPOCH });
+  const changes: Record<string, () => Promise<unknown>> = {
+    'any commit': () => manager.catalog.commit(() => ({})),
+    'a new node': () =>
+      manager.register({ registrationKey: registrationKey('e'), address: address('e', 7000) }),
+    'a new table': () => manager.createTable({ ...TABLE_SPEC, name: 'orders' }),
+    'a drop': () => manager.tableDrops.whenResolved('users', () => manager.dropTable('users')),
+    'an activation': () => manager.operations.activate('b'),
+    'a cancellation': () => manager.operations.cancel(drain.id),
+  };
+  for (const [name, change] of Object.entries(changes))
+    await assert.rejects(
+      harness.clock.settle(change()),
+      rejection('FAILED_PRECONDITION', /outdated backup/),
+      name,
+    );
+  await harness.clock.pass(5000);
+  assert.equal(manager.state(), before);
+});
+
+test('a restarted node with a later epoch gets a session, but its boot is not recorded', async () => {
+  const { harness, pm } = await startCluster();
+  const { manager } = pm;
+  const before = manager.state();
+  const { clusterId, nodeId } = await harness.clock.settle(
+    manager.register(restartOfFirstNode(7000, LATER_EPOCH)),
+  );
+  manager.openSession(new HarnessNode(nodeId), clusterId, registrationKey('a'));
+  await harness.clock.pass(5000);
+  assert.equal(manager.state(), before);
+});
+
+test('the new address of a node with a later epoch is not recorded, and neither is any later change', async () => {
+  const { harness, pm } = await startCluster();
+  const { manager } = pm;
+  const before = manager.state();
+  await assert.rejects(
+    harness.clock.settle(manager.register(restartOfFirstNode(8000, LATER_EPOCH))),
+    rejection('UNAVAILABLE', /outdated backup/),
+  );
+  await assert.rejects(
+    harness.clock.settle(manager.dropTable('users')),
+    rejection('FAILED_PRECONDITION', /outdated backup/),
+  );
+  assert.equal(manager.state(), before);
+});
+
+test('the restart of a node with the current epoch is recorded', async () => {
+  const { harness, pm } = await startCluster();
+  const { manager } = pm;
+  await harness.clock.settle(manager.register(restartOfFirstNode(7000, manager.state().cluster.epoch)));
+  await harness.clock.pass(100);
+  assert.equal(manager.state().nodes[0]!.boot?.number, 2);
+});
