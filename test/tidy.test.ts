@@ -2,6 +2,7 @@
  * Structural rules that a program can check: the layering of directories, the APIs that deterministic code
  * must not use, head comments, size limits, dead files, and the project's vocabulary.
  */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, posix, relative } from 'node:path';
@@ -308,6 +309,17 @@ test('comments name their subject', () => {
       ),
   );
   assert.deepEqual(guessed, []);
+});
+
+test('comments refer only to source files that exist', () => {
+  const exists = (name: string): boolean =>
+    existsSync(join(packageRoot(), name)) || sources.some(({ path }) => `/${path}`.endsWith(`/${name}`));
+  const missing = sources.flatMap(({ path, text }) =>
+    [...text.matchAll(/`([\w-]+(?:\/[\w.-]+)+\.ts)`/g)].flatMap(([, name]) =>
+      exists(name!) ? [] : [`${path}: ${name}`],
+    ),
+  );
+  assert.deepEqual(missing, []);
 });
 
 test('files and functions stay short enough to be read', () => {

@@ -1,6 +1,6 @@
 /**
- * Converts a restored cluster (`backup/restore.ts`) into the first node of a cluster with a built-in
- * placement manager (PM). Used by `talus init`.
+ * Converts a restored cluster (`backup/restore/data-directory.ts`) into the first node of a cluster with a
+ * built-in placement manager (PM). Used by `talus init`.
  *
  * The node's files move from `node-1/` up into the data directory, and a new slot for PM's metadata is added
  * to its topology. PM then rebuilds tables, users and passwords from that topology, as it does after `talus

@@ -4,7 +4,7 @@
  * The text of a script that is called by digest is stored as an internal record in the slot that runs it, so
  * a log entry never refers to a script that a replica might lack. SCRIPT LOAD stores the script in every slot
  * of the table. A node does the same automatically when a client calls a script by digest after sending its
- * text once (`node/clients/script-texts.ts`).
+ * text once (`node/clients/script-manager.ts`).
  */
 import { array, bulk, error, integer, OK, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';

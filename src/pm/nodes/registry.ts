@@ -76,7 +76,6 @@ export class NodeRegistry {
   changeCount = 0;
   /** The newest report that any node has received from a backup. */
   backup: BackupReport | undefined;
-  private maxRegisteredEpoch = 0;
   private readonly sustainedLoads = new SustainedLoads();
   private readonly nodes = new Map<number, KnownNode>();
   /**
@@ -257,15 +256,11 @@ export class NodeRegistry {
     this.corruptNodes.delete(nodeId);
   }
 
-  noteRegisteredEpoch(epoch: number): void {
-    this.maxRegisteredEpoch = Math.max(this.maxRegisteredEpoch, epoch);
-  }
-
-  /** Returns the highest epoch that any node has sent in a report or a registration. */
+  /** Returns the highest epoch that any node has reported. */
   maxReportedEpoch(): number {
     return maxOf(
       [...this.nodes.values()].map((node) => node.report?.epoch ?? 0),
-      this.maxRegisteredEpoch,
+      0,
     );
   }
 
