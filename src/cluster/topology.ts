@@ -41,7 +41,7 @@ export interface Topology {
   readonly removedNodeIds?: readonly number[];
   /** Nodes that receive no new replicas. Only `talus pm recover` uses this list, and older versions drop it. */
   readonly drainingNodeIds?: readonly number[];
-  /** Higher than the ID of any group that has existed. Only recoveries use it, and older versions drop it. */
+  /** Higher than the ID of any group that has existed. Older versions drop it. */
   readonly nextGroupId?: number;
   /** Users created by `ACL SETUSER`. If absent, the only users are the table owners. */
   readonly users?: readonly UserInfo[];

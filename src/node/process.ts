@@ -394,7 +394,7 @@ class NodeProcess {
       engineRepair: new LevelRepair(config.dataDir, env.log),
       syncMark: new SyncMarkFile(env, config.dataDir),
       connectPeers: (identity) => this.connectPeers(identity),
-      placement: (registrationKey, identity, epoch) => {
+      placement: (registrationKey, identity, counters) => {
         this.placement = new GrpcPlacementClient({
           addresses: config.pm,
           leaderAddress: () => (this.node as Node | undefined)?.manager.leaderAddress,
@@ -402,7 +402,7 @@ class NodeProcess {
           security,
           env,
           registrationKey,
-          epoch,
+          counters,
           ...(identity === undefined ? {} : { identity }),
           address: advertisedAddress(config),
           onOutdated: (reason) => this.fatal(new Error(reason)),

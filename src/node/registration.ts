@@ -2,7 +2,9 @@
  * A node's registration with PM: its identity, its session and the topology. The node persists its identity before
  * it does anything else. The topology is persisted too, so that the node can serve clients while PM is down.
  */
+
 import type { PlacementClient, Topology, TransferOrder } from '../cluster/topology.js';
+import { countersOf, lacksGroupsOf } from '../cluster/topology-counters.js';
 import { invariant } from '../util/assert.js';
 import { IDENTITY_FILE, type Identity, TOPOLOGY_FILE, toStoredIdentity } from './identity/data-directory.js';
 import {
@@ -60,7 +62,7 @@ export class Registration {
     if (this.identity !== undefined) await events.onIdentity(this.identity);
     if (routing.published !== TopologyView.empty) await events.onTopology(routing.published);
     const key = await loadOrCreateRegistrationKey(runtime.files, runtime.env.random);
-    this.placement = runtime.placement(key, this.identity, () => routing.published.epoch);
+    this.placement = runtime.placement(key, this.identity, () => countersOf(routing.published.topology));
     this.placement.start({
       onRegistered: (identity) => this.onRegistered(identity),
       onTopology: (topology) => void this.adopt(topology),
@@ -123,7 +125,11 @@ export class Registration {
    * only the newest is adopted.
    */
   private adopt(topology: Topology): Promise<void> {
-    if (topology.epoch > this.newestTopology.epoch) this.newestTopology = topology;
+    const { epoch } = topology;
+    const { published } = this.routing;
+    if (epoch > published.epoch && lacksGroupsOf(topology, published.topology))
+      this.runtime.env.log.warn('ignored a topology from outdated metadata; see talus status', { epoch });
+    else if (epoch > this.newestTopology.epoch) this.newestTopology = topology;
     this.pendingAdoption = this.pendingAdoption
       .then(() => this.adoptNow(this.newestTopology))
       .catch(this.runtime.fatal);

@@ -4,6 +4,7 @@
  */
 
 import type { Boot, PlacementClient } from '../cluster/topology.js';
+import type { TopologyCounters } from '../cluster/topology-counters.js';
 import type { PeerTransport } from '../rpc/transport/transport.js';
 import type { Env } from '../runtime/env.js';
 import type { BinlogEntry } from '../storage/binlog/binlog.js';
@@ -34,7 +35,11 @@ export interface NodeRuntime {
   /** Opens the streams to and from the peers, using this identity. Called once. */
   connectPeers(identity: Identity): Promise<PeerTransport>;
   /** Creates the PM client. `registrationKey` has already been persisted. */
-  placement(registrationKey: string, identity: Identity | undefined, epoch: () => number): PlacementClient;
+  placement(
+    registrationKey: string,
+    identity: Identity | undefined,
+    counters: () => TopologyCounters,
+  ): PlacementClient;
   /** Tests whether a TCP port on another node accepts connections. If this is absent, no ports are probed. */
   canConnect?(host: string, port: number): Promise<boolean>;
   /**

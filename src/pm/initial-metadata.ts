@@ -17,6 +17,7 @@ import { FEATURE_LEVEL } from '../cluster/features.js';
 import { desiredMembers, desiredNodeIds, INCARNATION_MAX } from '../cluster/group-members.js';
 import { isManagerTable, managerTable, userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, Topology } from '../cluster/topology.js';
+import { lacksGroupsOf } from '../cluster/topology-counters.js';
 import { maxOf } from '../util/lists.js';
 import { reservedState } from './migration/destination.js';
 import { slotMigrationId } from './migration/migration-state.js';
@@ -68,9 +69,11 @@ const IDS_SKIPPED = 1000;
 export const GROUP_IDS_SKIPPED = 1_000_000;
 const INCARNATIONS_SKIPPED = 100;
 
-/** Returns the topology with the highest epoch, which supersedes all older topologies of the same cluster. */
+/** Returns the topology with the highest epoch, except for those that come from outdated metadata. */
 export function newestTopology(topologies: readonly Topology[]): Topology {
-  return topologies.reduce((newest, other) => (other.epoch > newest.epoch ? other : newest));
+  return topologies
+    .filter((topology) => !topologies.some((other) => lacksGroupsOf(topology, other)))
+    .reduce((newest, other) => (other.epoch > newest.epoch ? other : newest));
 }
 
 /**

@@ -265,6 +265,8 @@ export class Manager {
       const text = `this placement manager (PM) cannot reach the PM leader at ${leader}, so it cannot report the state of nodes and slots`;
       return [...pmRisks, { kind: 'unreachable-pm', text }];
     }
+    const staleReason = this.isLeading ? this.metadataGuard.staleReason() : undefined;
+    if (staleReason !== undefined) pmRisks.push({ kind: 'outdated-metadata', text: staleReason });
     const health = new HealthView(this.nodeRegistry);
     const nowMs = this.options.env.wallMs();
     return [
@@ -291,7 +293,6 @@ export class Manager {
     checkNode(registration.address, registration.registrationKey);
     this.foreignClusterGuard.rejectForeignNode(registration.clusterId);
     const known = this.findRegisteredNode(registration);
-    if (known) this.nodeRegistry.noteRegisteredEpoch(registration.epoch ?? 0);
     if (known && isSameNode(known, registration)) {
       if (!isBootRecorded(known, registration.boot)) this.unsavedBoots.save(known.nodeId, registration);
       return this.identity(known.nodeId);
@@ -322,16 +323,23 @@ export class Manager {
    * A PM that is not the leader may have stale metadata, because after a restart its replica is only as
    * recent as the last checkpoint. A node that registered later therefore gets the retryable `UNAVAILABLE`. A
    * permanent rejection would keep the node from starting, although the next election may need its vote.
+   * The same applies if the store is outdated, because `talus pm recover` needs that node's topology.
    */
   private findRegisteredNode(from: Omit<Registration, 'address'>): NodeRecord | undefined {
     const state = this.state();
     const { clusterId, nextNodeId } = state.cluster;
-    if (!this.isLeading && from.clusterId === clusterId && (from.nodeId ?? 0) >= nextNodeId)
-      throw new PmError(
-        'UNAVAILABLE',
-        `this PM is not the leader, and its copy of the metadata does not include node ${from.nodeId} yet`,
-      );
-    return lookupRegisteredNode(state, from);
+    if (from.clusterId === clusterId && (from.nodeId ?? 0) >= nextNodeId) {
+      if (!this.isLeading)
+        throw new PmError(
+          'UNAVAILABLE',
+          `this PM is not the leader, and its copy of the metadata does not include node ${from.nodeId} yet`,
+        );
+      this.metadataGuard.noteRegistration(from);
+      this.metadataGuard.rejectIfStale('UNAVAILABLE');
+    }
+    const node = lookupRegisteredNode(state, from);
+    if (node !== undefined) this.metadataGuard.noteRegistration(from);
+    return node;
   }
 
   /**

@@ -2,16 +2,18 @@
  * Keeps the placement manager (PM) from making decisions based on stale metadata. The epoch is the metadata's
  * version, which increases with every change. If any node has seen a later epoch than the metadata store
  * holds, the store was restored from an outdated backup, and its counters would assign ids that are already
- * in use. PM must not change such metadata at all: once its epoch has caught up, nodes would adopt it, and
- * destroy the tables that it lacks.
+ * in use. PM must not change such metadata at all, because nodes would adopt it once its epoch has caught up.
+ * That can still happen before the nodes with later epochs connect, so the group id counters are compared too.
  *
  * Nodes include their epoch in every report, so a newly elected PM waits up to `REPORT_WAIT_MS` for all nodes
  * to report. Without those reports it would also consider most nodes down. The wait starts once PM has loaded
  * what previous leaders wrote, and PM makes no decisions before that either.
  */
+import { lacksGroupsOf } from '../cluster/topology-counters.js';
 import { type Env, pause } from '../runtime/env.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
+import type { Registration } from './nodes/registration.js';
 import type { NodeRegistry } from './nodes/registry.js';
 import type { StoreCompare } from './store.js';
 
@@ -21,10 +23,14 @@ const UNREACHABLE_REPORT_WAIT_MS = 1500;
 /** How long a call waits for a newly elected PM to finish loading the metadata. */
 const LOAD_WAIT_MS = 2000;
 const POLL_MS = 50;
+const REMEDY =
+  'the store was restored from an outdated backup; rebuild the metadata in an empty store with talus pm recover';
 
 export class StaleMetadataGuard {
   /** The fencing token of the election after which the metadata was last loaded. */
   private loadedWithFence: StoreCompare | undefined;
+  /** The highest counters that nodes have sent in their registrations. */
+  private readonly registered = { epoch: 0, nextGroupId: 0 };
 
   constructor(
     private readonly env: Env,
@@ -78,13 +84,28 @@ export class StaleMetadataGuard {
     this.rejectIfStale('FAILED_PRECONDITION');
   }
 
-  /** Throws if a node is already known to have seen a later epoch than the store holds. */
+  /** Like `check`, but judges only by what is already known. */
   rejectIfStale(code: PmError['code']): void {
-    const seenEpoch = this.nodeRegistry.maxReportedEpoch();
-    const { epoch } = this.catalog.requireState().cluster;
+    const reason = this.staleReason();
+    if (reason !== undefined) throw new PmError(code, reason);
+  }
+
+  noteRegistration({ counters }: Pick<Registration, 'counters'>): void {
+    const { registered } = this;
+    registered.epoch = Math.max(registered.epoch, counters?.epoch ?? 0);
+    registered.nextGroupId = Math.max(registered.nextGroupId, counters?.nextGroupId ?? 0);
+  }
+
+  /** Returns a message for the operator if the metadata is known to be outdated. */
+  staleReason(): string | undefined {
+    const { cluster } = this.catalog.requireState();
     // The cache of any other PM may lag behind the store.
-    if (seenEpoch <= epoch || this.fence() === undefined) return;
-    const reason = `the metadata store is at epoch ${epoch}, but nodes have already seen epoch ${seenEpoch}: the store was restored from an outdated backup; rebuild the metadata in an empty store with talus pm recover`;
-    throw new PmError(code, reason);
+    if (this.fence() === undefined) return undefined;
+    const seenEpoch = Math.max(this.nodeRegistry.maxReportedEpoch(), this.registered.epoch);
+    if (seenEpoch > cluster.epoch)
+      return `the metadata store is at epoch ${cluster.epoch}, but nodes have already seen epoch ${seenEpoch}: ${REMEDY}`;
+    if (lacksGroupsOf(cluster, this.registered))
+      return `nodes know of tables or slots that the metadata store has never had: ${REMEDY}`;
+    return undefined;
   }
 }

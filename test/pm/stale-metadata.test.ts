@@ -1,6 +1,8 @@
 /** Tests that PM leaves metadata unchanged if a node has seen a later epoch, as after a restore from an outdated backup. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { TopologyCounters } from '../../src/cluster/topology-counters.js';
 import { address, HarnessNode, PmHarness, registrationKey } from './pm-harness.js';
 import { rejection } from './rejection.js';
 
@@ -16,9 +18,9 @@ async function startCluster() {
   return { harness, pm, node: nodes[0]! };
 }
 
-function restartOfFirstNode(port: number, epoch: number) {
+function restartOfFirstNode(port: number, counters: TopologyCounters) {
   const boot = { number: 2, id: 'bb' };
-  return { registrationKey: registrationKey('a'), address: address('a', port), boot, epoch };
+  return { registrationKey: registrationKey('a'), address: address('a', port), boot, counters };
 }
 
 test('every change is rejected once a node has reported a later epoch', async () => {
@@ -52,7 +54,7 @@ test('a restarted node with a later epoch gets a session, but its boot is not re
   const { manager } = pm;
   const before = manager.state();
   const { clusterId, nodeId } = await harness.clock.settle(
-    manager.register(restartOfFirstNode(7000, LATER_EPOCH)),
+    manager.register(restartOfFirstNode(7000, { epoch: LATER_EPOCH })),
   );
   manager.openSession(new HarnessNode(nodeId), clusterId, registrationKey('a'));
   await harness.clock.pass(5000);
@@ -64,7 +66,7 @@ test('the new address of a node with a later epoch is not recorded, and neither 
   const { manager } = pm;
   const before = manager.state();
   await assert.rejects(
-    harness.clock.settle(manager.register(restartOfFirstNode(8000, LATER_EPOCH))),
+    harness.clock.settle(manager.register(restartOfFirstNode(8000, { epoch: LATER_EPOCH }))),
     rejection('UNAVAILABLE', /outdated backup/),
   );
   await assert.rejects(
@@ -77,7 +79,34 @@ test('the new address of a node with a later epoch is not recorded, and neither 
 test('the restart of a node with the current epoch is recorded', async () => {
   const { harness, pm } = await startCluster();
   const { manager } = pm;
-  await harness.clock.settle(manager.register(restartOfFirstNode(7000, manager.state().cluster.epoch)));
+  await harness.clock.settle(manager.register(restartOfFirstNode(7000, manager.state().cluster)));
   await harness.clock.pass(100);
   assert.equal(manager.state().nodes[0]!.boot?.number, 2);
+  assert.ok(manager.risks().every(({ kind }) => kind !== 'outdated-metadata'));
+});
+
+test('metadata whose epoch has caught up is still recognized by its group IDs, and is reported as a risk', async () => {
+  const { harness, pm } = await startCluster();
+  const { manager } = pm;
+  const before = manager.state();
+  const counters = { epoch: before.cluster.epoch - 1, nextGroupId: before.cluster.nextGroupId + 1 };
+  await harness.clock.settle(manager.register(restartOfFirstNode(7000, counters)));
+  await assert.rejects(
+    harness.clock.settle(manager.createTable({ ...TABLE_SPEC, name: 'orders' })),
+    rejection('FAILED_PRECONDITION', /never had.*outdated backup/),
+  );
+  assert.equal(manager.state(), before);
+  assert.equal(manager.risks()[0]?.kind, 'outdated-metadata');
+});
+
+test('a node that joined after the backup gets a retryable error, so that it can start', async () => {
+  const { harness, pm } = await startCluster();
+  const { manager } = pm;
+  const { clusterId, nextNodeId: nodeId } = manager.state().cluster;
+  const later = { registrationKey: registrationKey('e'), address: address('e', 7000), clusterId, nodeId };
+  await assert.rejects(
+    harness.clock.settle(manager.register({ ...later, counters: { epoch: LATER_EPOCH } })),
+    rejection('UNAVAILABLE', /outdated backup/),
+  );
+  assert.equal(manager.risks()[0]?.kind, 'outdated-metadata');
 });

@@ -49,6 +49,7 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
     'deploy/recovery.long',
     'pm/etcd-failures.long',
     'pm/etcd-restore.long',
+    'pm/outdated-copy.long',
   ],
   search: ['search/backup.long'],
   security: [

@@ -377,8 +377,8 @@ export class SimCluster {
         return this.watched(this.invariants.observer(() => ownerId));
       },
       watch: this.options.watch,
-      placement: (machine, proc, key, identity, epoch) => {
-        const options = { name: `node-${number}`, epoch, activity: () => machine.activity?.take() };
+      placement: (machine, proc, key, identity, counters) => {
+        const options = { name: `node-${number}`, counters, activity: () => machine.activity?.take() };
         return new SimPlacementClient(this.placement, proc, options, key, identity);
       },
       ...(this.builtInPm && { builtInPm: this.builtInPm }),

@@ -8,6 +8,7 @@
  */
 
 import type { PlacementClient } from '../../src/cluster/topology.js';
+import type { TopologyCounters } from '../../src/cluster/topology-counters.js';
 import { type ActivityDeps, ActivityReader } from '../../src/node/admin/activity.js';
 import { createNodeServices } from '../../src/node/admin/node-services.js';
 import type { NodeServices } from '../../src/node/clients/session-deps.js';
@@ -65,7 +66,7 @@ export interface MachineDeps {
     proc: SimProcess,
     key: string,
     identity: Identity | undefined,
-    epoch: () => number,
+    counters: () => TopologyCounters,
   ) => PlacementClient;
   /**
    * Hooks for the built-in PM. `prepare` runs before the node opens its data, and `startManager` afterward.
@@ -286,7 +287,7 @@ export class SimMachine {
         this.transport = deps.network.listen(identity.nodeId, proc);
         return this.transport;
       },
-      placement: (key, identity, epoch) => deps.placement(this, proc, key, identity, epoch),
+      placement: (key, identity, counters) => deps.placement(this, proc, key, identity, counters),
       fatal: (reason) => {
         // A full disk is an injected fault, not a bug.
         if (proc.alive && !(reason instanceof DiskFull)) deps.fatal(this, reason);

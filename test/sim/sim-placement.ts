@@ -21,6 +21,7 @@ import {
   type UserChange,
 } from '../../src/cluster/topology.js';
 import { applyTopologyChange } from '../../src/cluster/topology-change.js';
+import type { TopologyCounters } from '../../src/cluster/topology-counters.js';
 import type { Identity } from '../../src/node/identity/data-directory.js';
 import { Leadership } from '../../src/pm/leadership.js';
 import { Manager, type ManagerOptions } from '../../src/pm/manager.js';
@@ -194,7 +195,7 @@ export class SimPlacementClient implements PlacementClient {
       readonly name: string;
       readonly zone?: string;
       readonly boot?: Boot;
-      readonly epoch: () => number;
+      readonly counters: () => TopologyCounters;
       readonly activity: () => Activity | undefined;
     },
     private readonly registrationKey: string,
@@ -264,7 +265,7 @@ export class SimPlacementClient implements PlacementClient {
     const { registrationKey } = this;
     const { name, zone = '', boot } = this.options;
     const address = { ...addressOf(name, this.placement.isCarried), zone };
-    const known = { ...this.identity, ...(boot && { boot }), epoch: this.options.epoch() };
+    const known = { ...this.identity, ...(boot && { boot }), counters: this.options.counters() };
     scheduler.after(this.placement.delayUs(), 'pm register', pm.proc, () => {
       pm.manager.register({ registrationKey, address, ...known, featureLevel }).then(
         (identity) =>

@@ -8,7 +8,10 @@
  * the directory. If PM is unreachable, only the directory is checked. Peers and PM receive the boot number
  * later, and can still reject the node then.
  */
+
 import { FEATURE_LEVEL } from '../../cluster/features.js';
+import type { Topology } from '../../cluster/topology.js';
+import { countersOf } from '../../cluster/topology-counters.js';
 import { canConnect } from '../../rpc/net/port-probe.js';
 import { checkRegistration } from '../../rpc/placement/startup-check.js';
 import type { NodeAddress } from '../../rpc/placement/topology-wire.js';
@@ -92,12 +95,16 @@ export async function checkDataDirectory(
     security: loadSecurityFromSettings(config),
     env: systemEnv(silentLog),
   };
-  await rejectClone(config, identity, address, clientOptions);
+  const topology = await readTopologyIfIntact(files);
+  await rejectClone(config, identity, topology, address, clientOptions);
   const registrationKey = registration?.key ?? '';
   // Include the feature level, which is the newest cluster version that this release supports. Without it,
   // the whole cluster would fall back to level 1 until the node registers.
   const request = { registrationKey, ...identity, address, boot, featureLevel: FEATURE_LEVEL };
-  const reason = await checkRegistration(clientOptions, request);
+  const reason = await checkRegistration(clientOptions, {
+    ...request,
+    ...(topology && countersOf(topology)),
+  });
   if (reason === undefined) return directoryInfo;
   throw new Error(
     `the placement manager rejected data-dir ${dataDir} (node id ${identity.nodeId} of cluster ${identity.clusterId}): ${reason}`,
@@ -111,10 +118,10 @@ export async function checkDataDirectory(
 async function rejectClone(
   { dataDir, name }: NodeConfig,
   { clusterId, nodeId }: Identity,
+  topology: Topology | undefined,
   own: NodeAddress,
   clientOptions: { readonly security: Security; readonly env: Env },
 ): Promise<void> {
-  const topology = await readTopologyIfIntact(nodeFiles(dataDir));
   const recorded = topology?.nodes.find((node) => node.nodeId === nodeId);
   if (recorded === undefined) return;
   const address = hostPort(recorded.host, recorded.peerPort);

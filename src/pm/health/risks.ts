@@ -23,6 +23,7 @@ export interface Risk {
   readonly kind:
     | 'no-pm'
     | 'other-cluster'
+    | 'outdated-metadata'
     | 'lost-writes'
     | 'rolled-back'
     | 'no-table'

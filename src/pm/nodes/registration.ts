@@ -10,6 +10,7 @@
 import { FIRST_LEVEL, SPLITS_LEVEL, USERS_LEVEL } from '../../cluster/features.js';
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { Boot, NodeInfo } from '../../cluster/topology.js';
+import type { TopologyCounters } from '../../cluster/topology-counters.js';
 import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
 import { type Change, type NodeRecord, needsSplitSupport, type RemovedNode, type State } from '../model.js';
@@ -24,8 +25,8 @@ export interface Registration {
   readonly boot?: Boot;
   /** The feature level of the node's build. Defaults to `FIRST_LEVEL`. */
   readonly featureLevel?: number;
-  /** The epoch of the node's topology. */
-  readonly epoch?: number;
+  /** The counters of the node's topology. */
+  readonly counters?: TopologyCounters;
   /** The addresses of all PMs that the node knows. */
   readonly pmAddresses?: readonly string[];
 }

@@ -65,7 +65,7 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
         address: decodeNodeAddress(request.address),
         ...(request.boot && { boot: decodeBoot(request.boot) }),
         featureLevel: request.featureLevel || FIRST_LEVEL,
-        epoch: request.epoch ?? 0,
+        counters: { epoch: request.epoch ?? 0, nextGroupId: request.nextGroupId ?? 0 },
         ...(request.pmAddresses && { pmAddresses: request.pmAddresses }),
       };
       await options.cloneGuard.rejectClone(manager.state(), registration);

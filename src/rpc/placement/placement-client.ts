@@ -27,6 +27,7 @@ import {
   type UserChange,
 } from '../../cluster/topology.js';
 import { applyTopologyChange } from '../../cluster/topology-change.js';
+import type { TopologyCounters } from '../../cluster/topology-counters.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import { toSmi } from '../../util/bytes.js';
 import { dnsCache, extractHostName } from '../grpc/dns-cache.js';
@@ -76,8 +77,8 @@ export interface PlacementClientOptions {
   readonly address: NodeAddress;
   /** The current boot (process start), which must already be recorded in the data directory. */
   readonly boot?: Boot;
-  /** Returns the epoch of the node's topology. */
-  readonly epoch?: () => number;
+  /** Returns the counters of the node's topology. */
+  readonly counters?: () => TopologyCounters;
   /**
    * Called when PM knows a later boot of this node. The data directory is then a stale copy, and the node
    * must stop.
@@ -288,7 +289,7 @@ export class GrpcPlacementClient implements PlacementClient {
       address,
       ...(boot && { boot }),
       featureLevel: FEATURE_LEVEL,
-      epoch: this.options.epoch?.() ?? 0,
+      ...this.options.counters?.(),
       ...(this.identity === undefined && { pmAddresses: this.options.addresses }),
     };
     const deadlineMs = env.wallMs() + CALL_TIMEOUT_MS;

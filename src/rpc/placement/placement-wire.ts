@@ -34,7 +34,7 @@ export type {
 } from '../generated/placement.js';
 
 export interface RegisterRequest
-  extends WithOptional<Omit<proto.RegisterRequest, 'address'>, 'pmAddresses' | 'epoch'> {
+  extends WithOptional<Omit<proto.RegisterRequest, 'address'>, 'pmAddresses' | 'epoch' | 'nextGroupId'> {
   readonly address: NodeAddress | null;
 }
 

@@ -263,7 +263,7 @@ export class LargeCluster implements ClientDeps {
         ends: () => {},
         applied: () => {},
       },
-      placement: (machine, proc, key, identity, epoch) => {
+      placement: (machine, proc, key, identity, counters) => {
         const zone = `rack-${this.rackOf(machine)}`;
         // Each node start changes the topology.
         const boot = { number: proc.ownerId, id: String(proc.ownerId) };
@@ -271,7 +271,7 @@ export class LargeCluster implements ClientDeps {
           name: `node-${number}`,
           zone,
           boot,
-          epoch,
+          counters,
           activity: () => machine.activity?.take(),
         };
         return new SimPlacementClient(this.placement, proc, options, key, identity);
