@@ -62,10 +62,11 @@ async function start(number: number, command: string, expected: RegExp): Promise
   return output;
 }
 
+/** Returns only the standard output, because npm may print warnings. */
 async function run(number: number, command: string): Promise<string> {
   const child = machine(number).start(command, env);
   assert.equal((await child.done).code, 0, `${command}: ${child.output}`);
-  return child.output;
+  return child.stdout;
 }
 
 async function until(number: number, command: string, expected: RegExp): Promise<void> {
