@@ -298,8 +298,8 @@ export interface ReplicaReport {
    */
   readonly bytes?: number;
   /**
-   * The replica's key range as text (`slot/model/position.ts`). Empty while another slot is being merged into
-   * it, and absent in reports from older versions.
+   * The replica's key range as text (`slot/model/position.ts`). Empty while the replica waits for its node to
+   * apply a split or merge, and absent in reports from older versions.
    */
   readonly keysOf?: string;
   /** The suggested split key. Only the leader of a slot in a range-partitioned table reports it. */

@@ -121,9 +121,11 @@ export class LeaderBalancer {
     return this.nodeRegistry.nodesWithReplica(group.groupId).filter((nodeId) => {
       const replica = this.nodeRegistry.replicaOf(nodeId, group.groupId);
       const follows = replica?.role === 'follower' && replica.term === leader.report.term;
-      // A new leader serves nothing until it has applied its log, which is slow with a cold cache.
+      // A new leader serves nothing until it has applied its log, which is slow with a cold cache. A
+      // single split or merge can also take long, because a node applies them one at a time.
       const isCaughtUp =
         follows &&
+        replica.keysOf === leader.report.keysOf &&
         replica.lastIndex + LAG_ENTRIES_MAX >= leader.report.lastIndex &&
         replica.appliedIndex + UNAPPLIED_ENTRIES_MAX >= replica.commitIndex;
       return isCaughtUp && this.nodeRegistry.upForMs(nodeId) >= STABLE_AFTER_MS;

@@ -374,6 +374,33 @@ test('no leader moves to a replica that has stored the log, but is far behind in
   assert.deepEqual(new Set(nodes[0]!.orders.map(({ toNodeId }) => toNodeId)), new Set([3]));
 });
 
+for (const [condition, keysOf] of [
+  ['has not reached a split', '0-16383'],
+  ['waits for its node to apply a split', ''],
+] as const) {
+  test(`no leader moves to a replica that is a few entries behind and ${condition}`, async () => {
+    const harness = new PmHarness();
+    const pm = await harness.pm();
+    const nodes = await threeNodes(harness, pm);
+    for (let second = 0; second < 14; second++) {
+      for (const node of nodes) {
+        const report = node.reportOf(() => 1);
+        const progress = {
+          lastIndex: 100,
+          commitIndex: 100,
+          ...(node.nodeId === 2 ? { appliedIndex: 90, keysOf } : { appliedIndex: 100, keysOf: '0-8191' }),
+        };
+        pm.manager.report({
+          ...report,
+          replicas: report.replicas.map((replica) => ({ ...replica, ...progress })),
+        });
+      }
+      await harness.clock.pass(1000);
+    }
+    assert.deepEqual(new Set(nodes[0]!.orders.map(({ toNodeId }) => toNodeId)), new Set([3]));
+  });
+}
+
 test('the balancer keeps the leader of diverged replicas, and one that an operator has confirmed', async () => {
   const harness = new PmHarness();
   const pm = await harness.pm();

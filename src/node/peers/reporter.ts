@@ -170,8 +170,8 @@ function reportedRole(role: NodeSlot['status']['role'], isVoter: boolean): Repli
   return role === 'preCandidate' ? 'candidate' : role;
 }
 
-/** Returns the replica's key range as text, or an empty string while another slot is being merged into it. */
+/** Returns the replica's key range as text, or an empty string until it has completed a split or merge. */
 function formatKeyRange({ state: { ownership, order } }: NodeSlot): string {
-  if (ownership.mergeSource !== undefined) return '';
+  if (ownership.needsHandover) return '';
   return formatInterval(ownership.currentInterval ?? order.tableInterval);
 }

@@ -55,6 +55,8 @@ export class SplitMergeApplier {
   private isClosed = false;
   /** Number of splits that are queued or in progress. */
   pendingSplits = 0;
+  /** The slots whose split is queued and has not started. */
+  private readonly queued = new Set<NodeSlot>();
 
   constructor(
     private readonly deps: ReassignRowsDeps & { readonly env: Env },
@@ -83,8 +85,21 @@ export class SplitMergeApplier {
     const { mergeSource } = slot.state.ownership;
     if (mergeSource !== undefined) return void this.applyMergeWithRetry(slot, mergeSource);
     this.pendingSplits++;
-    void this.replicas.enqueueWork(() => this.applySplitWithRetry(slot)).then(() => this.pendingSplits--);
+    this.queued.add(slot);
+    void this.replicas.enqueueWork(() => this.applyLeadersFirst(slot)).then(() => this.pendingSplits--);
   };
+
+  /**
+   * Applies the slot's split, after those of the slots that this node leads. Clients wait only for leaders,
+   * and a node that was down may have a long queue.
+   */
+  private async applyLeadersFirst(slot: NodeSlot): Promise<void> {
+    while (this.queued.has(slot)) {
+      const next = [...this.queued].find(({ isLeader }) => isLeader) ?? slot;
+      this.queued.delete(next);
+      await this.applySplitWithRetry(next);
+    }
+  }
 
   private async applySplitWithRetry(slot: NodeSlot): Promise<void> {
     if (!this.isOpen(slot)) return;
