@@ -213,7 +213,12 @@ export class Slot<R>
   }
 
   receive(message: Message): void {
-    if (this.isClosed || this.installer.isInstalling) return;
+    if (this.isClosed) return;
+    if (this.installer.isInstalling) {
+      // A leader repeats what was dropped, but a candidate would wait for its election timeout.
+      if (message.kind === 'vote') this.installer.whenInstalled(() => this.receive(message));
+      return;
+    }
     this.raft.step(message, this.now());
     this.wake();
   }

@@ -18,3 +18,19 @@ for (const roundTripMs of [1, 25, 40])
       assert.equal(cluster.leaders.find((slot) => slot !== parent)!.status.term, term + 1);
     });
   });
+
+for (const slowdown of [1, 2, 4, 8])
+  test(`with a node down, new slots need only one election each on disks that are ${slowdown} times as slow`, () =>
+    withScriptedFailover({ slots: 4 }, async (cluster) => {
+      const { sim } = cluster;
+      await cluster.lead(1);
+      sim.stopMachine(sim.machines[2]!, 'kill');
+      await cluster.pass(2000);
+      for (const machine of sim.machines) machine.diskSlowdown = slowdown;
+      const parents = cluster.leaders;
+      const terms = parents.map(({ status }) => status.term + 1);
+      sim.placement.pm!.manager.operations.setSlots('default', 8).catch((why) => sim.scheduler.fail(why));
+      await sim.wait('eight leaders', 20_000, () => cluster.leaders.length === 8);
+      const newSlots = cluster.leaders.filter((slot) => !parents.includes(slot));
+      assert.deepEqual(newSlots.map(({ status }) => status.term).sort(), terms.sort());
+    }));

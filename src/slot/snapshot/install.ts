@@ -121,6 +121,13 @@ export class SnapshotInstaller {
     return outcome;
   }
 
+  /** Calls `callback` after the current installation, unless that is cancelled. */
+  whenInstalled(callback: () => void): void {
+    void this.current?.done.then((outcome) => {
+      if (outcome === 'installed') callback();
+    });
+  }
+
   /** Called in each scheduler pass, after the slot has added all of its other records. */
   advance(records: BinlogRecord[], afterSave: (() => void)[]): void {
     this.current?.advance(records, afterSave);
