@@ -260,7 +260,10 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     this.diskPressure.nodeId = nodeId;
     for (const groupId of groupIds) {
       const slot = this.byGroup.get(groupId);
-      if (slot !== undefined) for (const tracker of this.activeTrackers) tracker.markActive(slot);
+      if (slot === undefined) continue;
+      // If the stored topology was corrupt or missing, the replica was opened without knowing its range.
+      if (isFirst) slot.state.ownership.initialInterval ??= view.intervalOf(groupId);
+      for (const tracker of this.activeTrackers) tracker.markActive(slot);
     }
     return this.reconciler.reconcile(view, nodeId, groupIds);
   }
