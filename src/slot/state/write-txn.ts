@@ -21,6 +21,7 @@ import {
   MEASURED_TRIMS_LEVEL,
   MEMBER_REBUILD_LEVEL,
   PATTERN_CLAIMS_LEVEL,
+  RANGE_CHECK_LEVEL,
   TABLE_LIMITS_LEVEL,
   UNCHANGED_HASH_WRITES_LEVEL,
 } from '../../cluster/features.js';
@@ -306,6 +307,14 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   writePage(pageId: PageId, content: TreePage | undefined, newFrom: PageNumber): void {
     this.pageWrites ??= new TxnPageWrites();
     this.pageWrites.write(pageId, content, newFrom);
+  }
+
+  /**
+   * A leader logs its range before any command, unless its slot is the table's only one. A range that is not
+   * in the log therefore comes from a later topology, and must not affect the replay.
+   */
+  override claimKeys(keys: readonly Buffer[] | 'all'): void {
+    if (this.state.ownership.isLogged || this.featureLevel < RANGE_CHECK_LEVEL) super.claimKeys(keys);
   }
 
   override claimPattern(pattern: Buffer): void {
