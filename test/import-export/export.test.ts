@@ -156,6 +156,28 @@ test('a change during the export is detected even if the check for it fails once
   assert.deepEqual(exported, [...elements.slice(1), elements[0]]);
 });
 
+test('a large value that is replaced by another type during the export is exported as that type', async () => {
+  const slot = new SingleSlotRunner();
+  await slot.sendAll([['RPUSH', 'key', ...Array.from({ length: COUNT }, (_, at) => long(`${at}`))]]);
+  const runner: CommandRunner = {
+    connections: 1,
+    async sendAll(commands) {
+      const replies = await slot.sendAll(commands);
+      if (commands[0]![0] === 'LRANGE')
+        await slot.sendAll([
+          ['DEL', 'key'],
+          ['SADD', 'key', 'member'],
+        ]);
+      return replies;
+    },
+  };
+  const parts = (await exportValues(runner)).get('key')!;
+  assert.deepEqual(
+    parts.map((part) => part.kind === 'set' && part.elements.map(String)),
+    [['member']],
+  );
+});
+
 test('an unreadable key fails the export with an error that names it', async () => {
   const slot = new SingleSlotRunner();
   await slot.sendAll([['SET', 'fine', '1']]);

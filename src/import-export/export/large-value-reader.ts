@@ -62,7 +62,7 @@ export class LargeValueReader {
 
   /**
    * Returns undefined if the caller must read the value in a single command instead: its type cannot be read
-   * in chunks, it changes too often, or it no longer exists.
+   * in chunks, it changes too often, or it has been deleted or replaced by another type.
    */
   async read(key: Buffer, type: string): Promise<LargeValue | undefined> {
     for (let at = 0; ; at++) {
@@ -80,7 +80,7 @@ export class LargeValueReader {
       await this.send(['WATCH', key]);
       const { connections } = this.runner;
       const expireAtMs = parseExpiryReply(await this.send(['PEXPIRETIME', key]));
-      const head = await this.readOnce(key, type);
+      const head = await this.readOnce(key, type).catch(ignoreWrongType);
       const execReply = await this.execOnce(key);
       if (execReply === undefined || this.runner.connections !== connections) continue;
       const exists = replyNumber(replyItems(execReply)[0]) === 1;
@@ -174,4 +174,9 @@ export class LargeValueReader {
     const [reply] = await sendWithRetries(this.runner, this.env, [argv]);
     return reply!;
   }
+}
+
+function ignoreWrongType(error: unknown): undefined {
+  if (error instanceof CommandRejected && error.message.startsWith('WRONGTYPE')) return undefined;
+  throw error;
 }
