@@ -156,26 +156,26 @@ test('a change during the export is detected even if the check for it fails once
   assert.deepEqual(exported, [...elements.slice(1), elements[0]]);
 });
 
-test('a large value that is replaced by another type during the export is exported as that type', async () => {
-  const slot = new SingleSlotRunner();
-  await slot.sendAll([['RPUSH', 'key', ...Array.from({ length: COUNT }, (_, at) => long(`${at}`))]]);
+test('a large value that is replaced by another type during the export is read again in chunks', async () => {
+  const slot = new SingleSlotRunner(1);
+  const elements = Array.from({ length: COUNT }, (_, at) => long(`${at}`));
+  await slot.sendAll([['RPUSH', 'key', ...elements]]);
   const runner: CommandRunner = {
     connections: 1,
     async sendAll(commands) {
+      assert.ok(commands.every(([name]) => name !== 'DUMP'));
       const replies = await slot.sendAll(commands);
       if (commands[0]![0] === 'LRANGE')
         await slot.sendAll([
           ['DEL', 'key'],
-          ['SADD', 'key', 'member'],
+          ['SADD', 'key', ...elements],
         ]);
       return replies;
     },
   };
   const parts = (await exportValues(runner)).get('key')!;
-  assert.deepEqual(
-    parts.map((part) => part.kind === 'set' && part.elements.map(String)),
-    [['member']],
-  );
+  const members = parts.flatMap((part) => (part.kind === 'set' ? part.elements.map(String) : []));
+  assert.deepEqual(members.sort(), elements.toSorted());
 });
 
 test('an unreadable key fails the export with an error that names it', async () => {

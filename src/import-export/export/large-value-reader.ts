@@ -30,7 +30,13 @@ import {
   isTransientError,
   sendWithRetries,
 } from '../client/command-runner.js';
-import { parseExpiryReply, replyBytes, replyItems, replyNumber } from '../client/reply-accessors.js';
+import {
+  parseExpiryReply,
+  replyBytes,
+  replyItems,
+  replyNumber,
+  replyText,
+} from '../client/reply-accessors.js';
 import { isReplyTooLarge } from './reply-limit.js';
 import type { Spool } from './spool.js';
 
@@ -62,30 +68,29 @@ export class LargeValueReader {
 
   /**
    * Returns undefined if the caller must read the value in a single command instead: its type cannot be read
-   * in chunks, it changes too often, or it has been deleted or replaced by another type.
+   * in chunks, it changes too often, or it no longer exists.
    */
-  async read(key: Buffer, type: string): Promise<LargeValue | undefined> {
+  async read(key: Buffer): Promise<LargeValue | undefined> {
     for (let at = 0; ; at++) {
       this.chunkElementsMax = CHUNK_ELEMENT_LIMITS[at]!;
       try {
-        return await this.readAtomically(key, type);
+        return await this.readAtomically(key);
       } catch (error) {
         if (!isReplyTooLarge(error) || at === CHUNK_ELEMENT_LIMITS.length - 1) throw error;
       }
     }
   }
 
-  private async readAtomically(key: Buffer, type: string): Promise<LargeValue | undefined> {
+  private async readAtomically(key: Buffer): Promise<LargeValue | undefined> {
     for (let attemptsLeft = ATTEMPTS; attemptsLeft > 0; attemptsLeft--) {
       await this.send(['WATCH', key]);
       const { connections } = this.runner;
       const expireAtMs = parseExpiryReply(await this.send(['PEXPIRETIME', key]));
-      const head = await this.readOnce(key, type).catch(ignoreWrongType);
+      const head = await this.readOnce(key).catch(ignoreWrongType);
       const execReply = await this.execOnce(key);
-      if (execReply === undefined || this.runner.connections !== connections) continue;
+      if (execReply?.kind !== 'array' || this.runner.connections !== connections) continue;
       const exists = replyNumber(replyItems(execReply)[0]) === 1;
-      if (head === undefined || (execReply.kind === 'array' && !exists)) return undefined;
-      if (exists) return { head, expireAtMs };
+      return exists && head !== undefined ? { head, expireAtMs } : undefined;
     }
     return undefined;
   }
@@ -98,8 +103,9 @@ export class LargeValueReader {
     return failure === undefined ? replies[2] : undefined;
   }
 
-  private async readOnce(key: Buffer, type: string): Promise<Buffer | undefined> {
+  private async readOnce(key: Buffer): Promise<Buffer | undefined> {
     this.spool.clear();
+    const type = replyText(await this.send(['TYPE', key]));
     switch (type) {
       case 'string':
         return this.readString(key);
@@ -176,6 +182,7 @@ export class LargeValueReader {
   }
 }
 
+/** The key was replaced, which WATCH detects. */
 function ignoreWrongType(error: unknown): undefined {
   if (error instanceof CommandRejected && error.message.startsWith('WRONGTYPE')) return undefined;
   throw error;

@@ -28,7 +28,6 @@ import {
   replyBytes,
   replyItems,
   replyNumber,
-  replyText,
 } from '../client/reply-accessors.js';
 import { LargeValueReader } from './large-value-reader.js';
 import { exceedsReplyLimit, isReplyTooLarge, ReplyLimitDetector } from './reply-limit.js';
@@ -58,7 +57,6 @@ type ScanPage = ReturnType<typeof parseScanReply>;
 interface KeyInfo {
   readonly key: Buffer;
   readonly bytes: number;
-  readonly type: string;
 }
 
 class KeyNotExportable extends CommandRejected {
@@ -102,10 +100,7 @@ class TableExport {
     const sizes = await retryTransientErrors(
       this.deps.runner,
       this.deps.env,
-      keys.flatMap((key): Argv[] => [
-        ['MEMORY', 'USAGE', key],
-        ['TYPE', key],
-      ]),
+      keys.map((key): Argv => ['MEMORY', 'USAGE', key]),
     );
     for (const reply of sizes)
       if (reply.kind === 'error' && !exceedsReplyLimit(reply.text)) throw new CommandRejected(reply.text);
@@ -113,8 +108,7 @@ class TableExport {
       (key, at): KeyInfo => ({
         key,
         // Even the elements that MEMORY USAGE samples can be too large to load.
-        bytes: sizes[2 * at]!.kind === 'error' ? Number.POSITIVE_INFINITY : (replyNumber(sizes[2 * at]) ?? 0),
-        type: replyText(sizes[2 * at + 1])!,
+        bytes: sizes[at]!.kind === 'error' ? Number.POSITIVE_INFINITY : (replyNumber(sizes[at]) ?? 0),
       }),
     );
     for (const info of infos) if (info.bytes > LARGE_BYTES) yield* this.exportLargeKey(info);
@@ -151,9 +145,9 @@ class TableExport {
   }
 
   private async *exportLargeKey(info: KeyInfo): AsyncGenerator<Buffer, void> {
-    const { key, type } = info;
+    const { key } = info;
     try {
-      const value = await this.largeValues.read(key, type);
+      const value = await this.largeValues.read(key);
       if (value === undefined) return yield* this.exportSmallKeys([info]);
       yield* encodeKey(key, value.expireAtMs, value.head);
     } catch (error) {
