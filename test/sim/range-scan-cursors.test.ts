@@ -1,6 +1,7 @@
 /** Tests that scripts and transactions can continue a SCAN of a range-partitioned table, whose cursors are not replicated. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { hash32 } from '../../src/slot/model/key-encoding.js';
 import { type ScriptedClient, withScriptedFailover } from './scripted-failover.js';
 
 const KEYS = Array.from({ length: 12 }, (_, at) => `k${10 + at}`);
@@ -81,4 +82,19 @@ test('a read-only script in a logged transaction does not resume at a cursor tha
     const script = `return(redis.call('scan','${cursor}'))`;
     const replies = await client.run('MULTI', `EVAL_RO ${script} 0`, 'SET other 1', 'EXEC');
     assert.match(String(replies.at(-1)), /^ERR Script attempted to access a non local key.*,OK$/);
+  }));
+
+test("a script's cursor does not depend on a colliding cursor that only the leader has issued", () =>
+  withScriptedFailover({ slots: 1, by: 'range' }, async (cluster) => {
+    const colliding = ['user:162789', 'user:379192'];
+    assert.equal(new Set(colliding.map((key) => hash32(Buffer.from(key)))).size, 1);
+    await cluster.lead(1);
+    const client = cluster.connect();
+    await client.run(...['a', ...colliding].map((key) => `SET ${key} 1`));
+    const [[cursor]] = (await client.run('SCAN 0 COUNT 1')) as [[string]];
+    await client.run(`EVAL redis.call('set',KEYS[1],redis.call('scan','0','count',2)[1]) 1 zcursor`);
+    const [stored, [, resumed]] = (await client.run('GET zcursor', `SCAN ${cursor}`)) as [string, string[][]];
+    assert.ok(resumed!.includes(colliding[0]!), 'the first scan misses no key');
+    await cluster.lead(2);
+    assert.deepEqual(await client.run('GET zcursor'), [stored]);
   }));

@@ -16,6 +16,7 @@ import type { Random } from '../../runtime/random.js';
 import { isBefore, maxPosition } from '../../slot/model/position.js';
 import {
   CrossSlotAccess,
+  type CursorNames,
   type KeyFilter,
   type ScanPage,
   type ScanPosition,
@@ -115,14 +116,14 @@ function runScanInScript(view: View, args: Args): Reply {
   const known = view.isByRange && nameInCursor(cursor) === undefined ? view.scriptCursors : undefined;
   if (known === undefined) return runScan(view, args);
   const position = parseScanCursor(cursor);
-  if (position > 0 && !known.has(position + 1)) throw new CrossSlotAccess();
+  if (position > 0 && known.nameForCursor(position + 1) === undefined) throw new CrossSlotAccess();
   return scanByName(view, cursor, parseScanOptions(args), known);
 }
 
-function scanByName(view: View, cursor: Buffer, options: ScanOptions, issued?: Set<number>): Reply {
+function scanByName(view: View, cursor: Buffer, options: ScanOptions, cursors: CursorNames = view): Reply {
   const { from, to } = intervalForPattern(options.pattern);
   // If the replica no longer remembers the cursor's name, the scan restarts from the beginning.
-  const cursorName = nameInCursor(cursor) ?? view.nameForCursor(parseScanCursor(cursor) + 1);
+  const cursorName = nameInCursor(cursor) ?? cursors.nameForCursor(parseScanCursor(cursor) + 1);
   const request = {
     from: maxPosition(from, cursorName ?? from),
     to,
@@ -136,9 +137,7 @@ function scanByName(view: View, cursor: Buffer, options: ScanOptions, issued?: S
   const found = array(matchingKeys(page, options));
   if (next === undefined) return array([bulk('0'), found]);
   if (nameInCursor(cursor) !== undefined) return array([bulk(inclusiveBound(next)), found]);
-  const nextCursor = view.cursorForName(next);
-  issued?.add(nextCursor);
-  return array([bulk(String(nextCursor)), found]);
+  return array([bulk(String(cursors.cursorForName(next))), found]);
 }
 
 /** Returns the name in a cursor of the form `[name`, or undefined for a numeric cursor. */

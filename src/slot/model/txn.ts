@@ -191,7 +191,7 @@ export interface View {
   /** True if every replica runs the command. Even a read then has effects, because it deletes expired keys. */
   readonly avoidsLocalState?: boolean;
   /** The cursors that this attempt's scripts have received. It is defined only if `avoidsLocalState` is set. */
-  readonly scriptCursors?: Set<number> | undefined;
+  readonly scriptCursors?: CursorNames | undefined;
   /** Returns a handle to the string at the key. A missing key reads as an empty string. */
   text(key: Buffer): Text;
   /** Loads the complete strings at these keys in one batch. Keys of other types are skipped. */
@@ -441,6 +441,8 @@ export type PageNeed =
   | { readonly kind: 'task'; readonly task: (reader: never) => Promise<unknown> }
   /** The command would write, so it must go through the log. */
   | { readonly kind: 'log' };
+
+export type CursorNames = Pick<View, 'cursorForName' | 'nameForCursor'>;
 
 /** Whether a command calls `claimKeys` for the keys that it accesses without having declared them. */
 export type UndeclaredKeys = 'claimed' | 'unclaimed';

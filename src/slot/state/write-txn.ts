@@ -31,6 +31,7 @@ import type { InternalChanges } from '../model/internal-records.js';
 import { fromKeyName } from '../model/key-encoding.js';
 import { positionOfKey } from '../model/position.js';
 import {
+  type CursorNames,
   type KeyChange,
   type KeyHead,
   type KeyRecord,
@@ -114,7 +115,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   dropsIndexes = false;
   /** The net change in the slot's key count. */
   private sizeChange = 0;
-  private cursors: Set<number> | undefined;
+  private cursors: CursorNames | undefined;
 
   constructor(
     state: SlotState,
@@ -140,8 +141,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return this.featureLevel >= LOCAL_CURSORS_LEVEL;
   }
 
-  get scriptCursors(): Set<number> | undefined {
-    if (this.avoidsLocalState) this.cursors ??= new Set();
+  get scriptCursors(): CursorNames | undefined {
+    if (this.avoidsLocalState) this.cursors ??= this.state.order.cursors.forScript();
     return this.cursors;
   }
 

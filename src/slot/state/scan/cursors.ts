@@ -12,6 +12,7 @@
  * lets any node route it to the right slot.
  */
 import { fromKeyName, hash32 } from '../../model/key-encoding.js';
+import type { CursorNames } from '../../model/txn.js';
 
 const HASH_SPACE = 4294967296;
 const GROUP_ID_SPACE = 2 ** 20 - 1;
@@ -31,6 +32,12 @@ export function isCursorOfGroup(cursor: number, groupId: number): boolean {
   return Math.floor(cursor / HASH_SPACE) * HASH_SPACE === startCursorOf(groupId);
 }
 
+function freeHashFor(name: string, names: ReadonlyMap<number, string>): number {
+  let hash = hash32(fromKeyName(name)) || 1;
+  while ((names.get(hash) ?? name) !== name) hash = (hash + 1) % HASH_SPACE || 1;
+  return hash;
+}
+
 export class ScanCursors {
   /** Key names by the hash part of their cursor, oldest first. */
   private readonly names = new Map<number, string>();
@@ -39,8 +46,33 @@ export class ScanCursors {
   constructor(private readonly groupId: number) {}
 
   cursorFor(name: string): number {
-    let hash = hash32(fromKeyName(name)) || 1;
-    while ((this.names.get(hash) ?? name) !== name) hash = (hash + 1) % HASH_SPACE || 1;
+    return this.remember(freeHashFor(name, this.names), name);
+  }
+
+  nameFor(cursor: number): string | undefined {
+    return this.lookUp(cursor, this.names);
+  }
+
+  /**
+   * Returns a set of cursors for a logged script. They must be equal on all replicas, so they cannot depend on the
+   * cursors that this replica remembers.
+   */
+  forScript(): CursorNames {
+    const issued = new Map<number, string>();
+    return {
+      cursorForName: (name) => {
+        const hash = freeHashFor(name, issued);
+        issued.set(hash, name);
+        if ((this.names.get(hash) ?? name) === name) return this.remember(hash, name);
+        // The cursor now stands for two names, so a client that sends it must start over.
+        this.evict(hash);
+        return startCursorOf(this.groupId) + hash;
+      },
+      nameForCursor: (cursor) => this.lookUp(cursor, issued),
+    };
+  }
+
+  private remember(hash: number, name: string): number {
     this.evict(hash);
     this.names.set(hash, name);
     this.bytes += name.length;
@@ -51,8 +83,8 @@ export class ScanCursors {
     return startCursorOf(this.groupId) + hash;
   }
 
-  nameFor(cursor: number): string | undefined {
-    return isCursorOfGroup(cursor, this.groupId) ? this.names.get(cursor % HASH_SPACE) : undefined;
+  private lookUp(cursor: number, names: ReadonlyMap<number, string>): string | undefined {
+    return isCursorOfGroup(cursor, this.groupId) ? names.get(cursor % HASH_SPACE) : undefined;
   }
 
   private evict(hash: number): void {
