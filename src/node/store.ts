@@ -67,7 +67,7 @@ export class Store {
       sendRaftMessage: (to, groupId, message) => peers.outbox.enqueue(to, groupId, message),
       isDown: (nodeId) => nodeId !== registration.nodeId && !peers.liveness.isReachable(nodeId),
       featureLevel: () => routing.published.featureLevel,
-      intervalOf: (groupId) => routing.published.intervalOf(groupId),
+      initialIntervalOf: (groupId) => routing.published.initialIntervalOf(groupId),
     });
   }
 

@@ -51,7 +51,7 @@ export class ReplicasHarness {
       statusChanged: () => {},
       isDown: () => false,
       announceBusy: () => {},
-      intervalOf: () => undefined,
+      initialIntervalOf: () => undefined,
       featureLevel: () => FEATURE_LEVEL,
       wakeClient: () => true,
       digestDue: () => {},

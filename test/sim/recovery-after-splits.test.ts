@@ -215,3 +215,26 @@ for (const step of [
           assert.equal(tableOf(cluster).slots, step[0] === 'split' ? 3 : 1);
         });
     });
+
+for (const missesSplit of [true, false])
+  test(`a recovery ${missesSplit ? 'warns' : 'does not warn'} if the restarted survivor ${missesSplit ? 'missed' : 'applied'} a split`, () =>
+    withScriptedFailover({ slots: 1, ...THREE }, async (cluster) => {
+      const { sim } = cluster;
+      const survivor = sim.machines[0]!;
+      await writeKeys(cluster);
+      if (missesSplit) sim.stopMachine(survivor, 'kill');
+      begin(cluster, ['split', 0, 'm']);
+      await sim.wait('the split', WAIT_MS_MAX, () => tableOf(cluster).slots === 2);
+      await cluster.pass(CHANGE_MS);
+      loseOtherMachines(cluster);
+      if (!missesSplit) sim.stopMachine(survivor, 'kill');
+      survivor.boot();
+      await cluster.pass(CHANGE_MS);
+      // Only at this start does the stored topology show the split.
+      sim.stopMachine(survivor, 'kill');
+      survivor.boot();
+      await cluster.pass(CHANGE_MS);
+      const preview = sim.placement.pm!.manager.slotRecovery.recover('default', 0, true);
+      const { text } = await sim.scheduler.settle(preview, WAIT_MS_MAX * 1000, 'the preview');
+      assert.equal(text.includes('has not applied a split'), missesSplit, text);
+    }));

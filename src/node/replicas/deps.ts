@@ -79,8 +79,8 @@ export interface ReplicasDeps extends CorruptReplicasDeps, ReplicaHooks {
   readonly isDown: (nodeId: number) => boolean;
   /** Returns the cluster version that all nodes support, which gates new behavior. */
   readonly featureLevel: () => number;
-  /** Returns a group's key range according to the topology. */
-  readonly intervalOf: TopologyView['intervalOf'];
+  /** Returns the key range that a group had before its splits, according to the topology. */
+  readonly initialIntervalOf: TopologyView['initialIntervalOf'];
   /** Restricts the replicas' votes if the data directory may have been restored to an earlier state. */
   readonly rollbackGuard?: RollbackGuard | undefined;
   readonly fatal: (reason: unknown) => void;

@@ -38,7 +38,7 @@ export async function openReplica(
   const existing = stored && { keys: stored.meta.keys };
   const { groupId, tableId, isByRange = false } = descriptor;
   const state = new SlotState(engine, checkpointer.newStateId, stateId, existing, { groupId, isByRange });
-  state.ownership.initialInterval = deps.intervalOf(groupId);
+  state.ownership.initialInterval = deps.initialIntervalOf(groupId);
   if (stored !== undefined) await state.open();
   const stateMachine = deps.stateMachineFor({ tableId, groupId, isByRange, isLeader: () => slot.isLeader });
   const slot: NodeSlot = new Slot(replicaId, descriptor, state, stored?.meta, recovered, {

@@ -262,7 +262,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
       const slot = this.byGroup.get(groupId);
       if (slot === undefined) continue;
       // If the stored topology was corrupt or missing, the replica was opened without knowing its range.
-      if (isFirst) slot.state.ownership.initialInterval ??= view.intervalOf(groupId);
+      if (isFirst) slot.state.ownership.initialInterval ??= view.initialIntervalOf(groupId);
       for (const tracker of this.activeTrackers) tracker.markActive(slot);
     }
     return this.reconciler.reconcile(view, nodeId, groupIds);

@@ -31,7 +31,12 @@ import { managerAddress } from '../../rpc/placement/manager-addresses.js';
 import { fromKeyName, hash32 } from '../../slot/model/key-encoding.js';
 import { type Interval, isByName } from '../../slot/model/position.js';
 import { type ReplicaDescriptor, toMemberId } from '../../slot/model/replica-descriptor.js';
-import { expectedRangeOfSlot, intervalOf, newestGroupIdOf } from '../../slot/model/table-layout.js';
+import {
+  expectedRangeOfSlot,
+  initialIntervalOf,
+  intervalOf,
+  newestGroupIdOf,
+} from '../../slot/model/table-layout.js';
 import { GroupIndex, type GroupLocation } from './group-index.js';
 import { desiredMemberIds } from './members.js';
 
@@ -159,6 +164,12 @@ export class TopologyView {
     return location === undefined || location.table.slots === 1
       ? undefined
       : intervalOf(location.table, location.slot);
+  }
+
+  /** Like `intervalOf`, but disregards the group's splits. */
+  initialIntervalOf(groupId: number): Interval | undefined {
+    const location = this.locate(groupId);
+    return location && initialIntervalOf(location.table, location.slot);
   }
 
   /**

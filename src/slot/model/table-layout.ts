@@ -176,6 +176,21 @@ export function slotAfter(table: TableSlots, slot: number): number | undefined {
 }
 
 /**
+ * Returns the interval of a replica whose log does not record one, or undefined if that is the whole table. Such a
+ * replica has applied no split, so it still owns the slots that were split off from its own. Those follow it directly,
+ * because a merge never removes one of the table's initial groups in favor of a later one.
+ */
+export function initialIntervalOf(table: TableSlots, slot: number): Interval | undefined {
+  const isInitial = (at: number): boolean => table.groups[at]!.birthNodeIds.length > 0;
+  const owned = [slot];
+  // The groups of a restored table have no initial voters either.
+  let next = isInitial(slot) ? slotAfter(table, slot) : undefined;
+  for (; next !== undefined && !isInitial(next); next = slotAfter(table, next)) owned.push(next);
+  if (owned.length === table.slots) return undefined;
+  return { from: intervalOf(table, slot).from, to: intervalOf(table, owned.at(-1)!).to };
+}
+
+/**
  * Returns the table as it is after a split. A `Cut` describes a pending split, and the table lists these in
  * `cuts`. The positions from `at` onward move to a new Raft group with the id `sisterId` and the given
  * `members`. That group's `birthNodeIds` (the nodes on which a group is bootstrapped) is empty, because its

@@ -42,7 +42,7 @@ export class KeyOwnership {
   initialInterval: Interval | undefined;
   /**
    * True if `currentInterval` comes from the log, and is therefore the same on every replica. Otherwise it
-   * comes from the node's topology, which on a lagging replica may already reflect a later split or merge.
+   * comes from the node's topology, which on a lagging replica may already reflect a later merge.
    */
   isLogged = false;
   /** The interval after the last split or merge, if any. */
