@@ -8,6 +8,7 @@ import { type SalvageOptions, salvage } from '../../src/node/salvage/salvage.js'
 import { readOnlyFiles } from '../../src/node/salvage/source.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
+import { encodeInterval } from '../../src/slot/model/range-records.js';
 import { readBinlogRemains } from '../../src/storage/binlog/recovery.js';
 import { SyncMarkFile } from '../../src/storage/binlog/sync-mark.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
@@ -139,6 +140,24 @@ test('without a meta row, the loss is unknown and the keys in the log are suspec
   const { slots, suspect } = await report();
   assert.ok(suspect.length > STRINGS.length / 3, `${suspect.length} suspect keys`);
   assert.ok(slots.some(({ isLossCounted }) => !isLossCounted));
+});
+
+test('a split slot keeps its range if only the record of that range is lost', async () => {
+  await start();
+  // The scripts lie between that record and the meta row.
+  await Promise.all(namesOf('script', 300).map((name) => client.query('SCRIPT', 'LOAD', `return '${name}'`)));
+  await talus('slot', 'split', 'default', '0', '--at', '4321', '--wait');
+  await talus('compact');
+  await stop();
+  const table = filesIn(directory, TABLES).at(-1)!;
+  const bytes = readFileSync(table);
+  flipByte(table, bytes.indexOf(encodeInterval({ from: 0, to: 4321 }), bytes.indexOf('interval')));
+  const { kept, slots } = await salvageAndStart();
+  assert.ok(kept > KEYS - 100, `${kept} keys kept`);
+  assert.equal(
+    slots.find(({ slot }) => slot === 0)!.problems[0],
+    'any key in range 0-4320 may be outdated or missing',
+  );
 });
 
 test('rows that no slot is known to own are listed, and can be assigned', async () => {

@@ -59,7 +59,10 @@ export interface HandoverDeps {
   readonly view: TopologyView;
 }
 
-/** For a replica with an incomplete log. Returns undefined if `entries` lead to the topology's interval. */
+/**
+ * For a replica with an incomplete log, or whose record of its interval may be lost. Returns undefined if `entries`
+ * lead to the topology's interval.
+ */
 export function fitToTopology(
   deps: HandoverDeps,
   { descriptor, state }: FoundReplica,

@@ -9,7 +9,7 @@ import { encodeSnapshotRecord } from '../../slot/checkpoint/state-switch.js';
 import { internalKey, metaKey, nodeKey } from '../../slot/model/key-encoding.js';
 import { decodeEntry } from '../../slot/model/log-entry.js';
 import { formatInterval, type Interval, isSameInterval } from '../../slot/model/position.js';
-import { decodeNewSlot, NEW_SLOT } from '../../slot/model/range-records.js';
+import { decodeNewSlot, INTERVAL, NEW_SLOT } from '../../slot/model/range-records.js';
 import { encodeDescriptor, initialConfiguration } from '../../slot/model/replica-descriptor.js';
 import { keysOfBody, type RequestBody } from '../../slot/model/request-body.js';
 import type { UndeclaredKeys } from '../../slot/model/txn.js';
@@ -61,8 +61,9 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
   const members = location ? desiredMemberIds(location.group) : descriptor.voters;
   const { meta, entries: logged, dropped } = await planResumption(deps, replica, members, summary);
   const stateId = (meta && state?.stateId) ?? deps.newStateId();
+  const mayLackRange = hasLosses(summary) || (await deps.source.mayBeLost(internalKey(stateId, INTERVAL)));
   const handover =
-    (meta && hasLosses(summary) ? fitToTopology(deps, replica, stateId, logged) : undefined) ??
+    (meta && mayLackRange ? fitToTopology(deps, replica, stateId, logged) : undefined) ??
     (await finishLostMerges(deps, { ...replica, state: meta && state }, logged));
   for (const interval of handover?.outdated ?? []) reportOutdated(summary, interval);
   const entries = handover?.entries ?? logged;

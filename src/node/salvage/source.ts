@@ -136,6 +136,12 @@ export class SalvageSource {
     return mayBeLost && (await this.remains.newer?.get(from)) === undefined;
   }
 
+  /** Returns true if the row is unreadable or may be outdated. */
+  async mayBeLost(key: Buffer): Promise<boolean> {
+    const value = await this.engine.get(key).catch(catchCorruption);
+    return value instanceof Error || this.mayBeOutdated(key);
+  }
+
   async close(): Promise<void> {
     await this.values.close();
     await this.remains.newer?.close();
