@@ -92,7 +92,8 @@ test("a script's cursor does not depend on a colliding cursor that only the lead
     const client = cluster.connect();
     await client.run(...['a', ...colliding].map((key) => `SET ${key} 1`));
     const [[cursor]] = (await client.run('SCAN 0 COUNT 1')) as [[string]];
-    await client.run(`EVAL redis.call('set',KEYS[1],redis.call('scan','0','count',2)[1]) 1 zcursor`);
+    const storeCursor = `EVAL redis.call('set',KEYS[1],redis.call('scan','0','count',2)[1]) 1 zcursor`;
+    await client.run(storeCursor, storeCursor);
     const [stored, [, resumed]] = (await client.run('GET zcursor', `SCAN ${cursor}`)) as [string, string[][]];
     assert.ok(resumed!.includes(colliding[0]!), 'the first scan misses no key');
     await cluster.lead(2);

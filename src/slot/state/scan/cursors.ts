@@ -63,10 +63,8 @@ export class ScanCursors {
       cursorForName: (name) => {
         const hash = freeHashFor(name, issued);
         issued.set(hash, name);
-        if ((this.names.get(hash) ?? name) === name) return this.remember(hash, name);
-        // The cursor now stands for two names, so a client that sends it must start over.
-        this.evict(hash);
-        return startCursorOf(this.groupId) + hash;
+        // If the cursor now stands for two names, a client that sends it must start over at the first name.
+        return this.remember(hash, (this.names.get(hash) ?? name) === name ? name : '');
       },
       nameForCursor: (cursor) => this.lookUp(cursor, issued),
     };
