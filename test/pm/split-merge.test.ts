@@ -23,6 +23,8 @@ class Cluster {
   pm!: HarnessPm;
   tableBytes = 0;
   names = 0;
+  /** The nodes whose replica of the first slot has the range of the whole table. */
+  unsplitNodeIds: readonly number[] = [];
 
   static async start(limits?: AutoSplitLimits): Promise<Cluster> {
     const cluster = new Cluster();
@@ -58,7 +60,9 @@ class Cluster {
   private replicasIn(table: TableInfo, nodeId: number): readonly ReplicaReport[] {
     const { cuts = [], merges = [] } = table;
     const own = table.groups.map((group, slot) => {
-      return { groupId: group.groupId, interval: intervalOf(table, slot), voters: desiredMembers(group) };
+      const isUnsplit = slot === 0 && this.unsplitNodeIds.includes(nodeId);
+      const interval = isUnsplit ? { from: 0, to: HASH_SLOTS } : intervalOf(table, slot);
+      return { groupId: group.groupId, interval, voters: desiredMembers(group) };
     });
     const rightHalves = cuts.map(({ groupId, sisterId: rightId }) => {
       const { interval, voters } = own.find((item) => item.groupId === groupId)!;
@@ -131,6 +135,26 @@ test('a split at an invalid position and a merge of the last slot are rejected',
     rejected(/has the last key range of table default/),
   );
   await assert.rejects(settle(operations.setSlots('default', 0)), rejected(/expected 1 to 16384/));
+});
+
+test('a table is neither split nor merged if all replicas of one of its slots have missed a split', async () => {
+  const cluster = await Cluster.start();
+  const { operations } = cluster.pm.manager;
+  const { clock } = cluster.harness;
+  await clock.settle(operations.setSlots('default', 2));
+  await cluster.pass(30);
+  cluster.unsplitNodeIds = [1, 2, 3];
+  await cluster.pass(1);
+  const reason = /replicas of slot 0 of table default disagree with the metadata/;
+  await assert.rejects(clock.settle(operations.mergeSlot('default', 0)), reason);
+  await assert.rejects(clock.settle(operations.splitSlot('default', 0)), reason);
+  await assert.rejects(clock.settle(operations.setSlots('default', 1)), reason);
+  await cluster.pass(10);
+  assert.equal(cluster.table.slots, 2);
+
+  cluster.unsplitNodeIds = [1, 2];
+  await cluster.pass(1);
+  await clock.settle(operations.splitSlot('default', 1));
 });
 
 test('large slots are split up to the slot limit, and merged again when they shrink', async () => {

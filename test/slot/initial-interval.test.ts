@@ -51,7 +51,7 @@ test('splits and merges do not change the initial interval of a slot whose initi
   }
 });
 
-test('the slots of a restored table, which have no initial voters, keep their own intervals', () => {
+test('a slot that a split created is not extended over the next one', () => {
   const table = createTable(3, []);
   for (const slot of [0, 1, 2]) assert.deepEqual(initialIntervalOf(table, slot), intervalOf(table, slot));
 });

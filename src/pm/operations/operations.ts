@@ -20,6 +20,7 @@ import { dependsOnNode, type NodesView } from '../nodes/removal.js';
 import { sharesMachineWithAny } from '../replica-placement.js';
 import { rejectIfQuorumLost } from '../replicas/quorum.js';
 import { planMerge } from '../slots/merges.js';
+import { requireRecordedRanges } from '../slots/missed-changes.js';
 import { remainingSlotChanges, requireSplitSupport } from '../slots/split-merge-progress.js';
 import { pinSlotCount, planSplit, rejectOtherSplit, type SplitPoint } from '../slots/splits.js';
 import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
@@ -207,7 +208,9 @@ export class Operations {
     const { tableId } = findTable(this.catalog.requireState(), tableName)!;
     return this.start({ kind, tableId, groupId }, (state) => {
       requireSplitSupport(state);
-      return { groupIds: [groupId], change: decide(state) };
+      const change = decide(state);
+      requireRecordedRanges(findTable(state, tableName)!, this.view);
+      return { groupIds: [groupId], change };
     });
   }
 
@@ -227,6 +230,7 @@ export class Operations {
       );
       const operations = previous && this.planCancellation(state, previous).operations;
       const current = findTable(state, tableName)!;
+      requireRecordedRanges(current, this.view);
       const change = { putTable: pinSlotCount(current), ...(operations && { operations }) };
       return { groupIds: [], copies: Math.abs(slots - current.slots), change };
     });

@@ -14,19 +14,17 @@
  * (`pm/replicas/up-replicate.ts`).
  */
 
-import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import { FIRST_LEVEL, UNSAFE_RECOVERY_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds, hasMember } from '../../cluster/group-members.js';
-import type { GroupInfo, GroupMember, TableInfo } from '../../cluster/topology.js';
+import type { GroupInfo, GroupMember } from '../../cluster/topology.js';
 import { type Env, pause } from '../../runtime/env.js';
-import { formatInterval } from '../../slot/model/position.js';
-import { intervalOf } from '../../slot/model/table-layout.js';
 import { invariant } from '../../util/assert.js';
 import { maxOf } from '../../util/lists.js';
 import { plural } from '../../util/plural.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
 import { type Change, findTable, requireSlot, type State } from '../model.js';
+import { reportsOtherRange } from '../slots/missed-changes.js';
 import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
 import { withMembers } from '../tables.js';
 import {
@@ -44,7 +42,7 @@ import {
 const LEADER_STEP_DOWN_MS = 10_000;
 const POLL_MS = 100;
 const OUTDATED_RANGE_WARNING =
-  'it has not applied a split or merge, so if commands still fail after the recovery, restore the table under another name (talus restore --table --as)';
+  'it has not applied a split or merge, so if SCAN still fails after the recovery, stop writing to the table, and restore an earlier backup of it under another name (talus restore --table --as)';
 
 export class SlotRecovery {
   constructor(
@@ -134,7 +132,7 @@ export function planUnsafeRecovery(
   const text = [
     `${slotLabel}: ${nodeLabel(state, nodeId)} becomes the only voter`,
     describeDataLoss(survivor, state, group, view),
-    ...(hasOutdatedRange(survivor, table, slot) ? [OUTDATED_RANGE_WARNING] : []),
+    ...(reportsOtherRange(table, slot, survivor.report) ? [OUTDATED_RANGE_WARNING] : []),
   ].join('; ');
   return { change: { putTable: { ...table, groups } }, survivorNodeId: nodeId, text };
 }
@@ -205,16 +203,6 @@ function describeDataLoss(
   if (committed > lastIndex)
     return `acknowledged writes in at least ${plural(committed - lastIndex, 'log entry', 'log entries')} exist only on the failed replicas and are lost`;
   return 'writes that were acknowledged in the last second before the failure may be lost';
-}
-
-/** The report describes the applied state, so the missing split or merge may still be in the replica's log. */
-function hasOutdatedRange(
-  { report: { groupId, keysOf } }: ReportedReplica,
-  table: TableInfo,
-  slot: number,
-): boolean {
-  if (!keysOf || splittingOrMergingGroups(table).has(groupId)) return false;
-  return keysOf !== formatInterval(intervalOf(table, slot));
 }
 
 function nodeLabel(state: State, nodeId: number): string {

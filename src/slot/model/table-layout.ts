@@ -183,7 +183,7 @@ export function slotAfter(table: TableSlots, slot: number): number | undefined {
 export function initialIntervalOf(table: TableSlots, slot: number): Interval | undefined {
   const isInitial = (at: number): boolean => table.groups[at]!.birthNodeIds.length > 0;
   const owned = [slot];
-  // The groups of a restored table have no initial voters either.
+  // A group that a split created always has its interval in the log.
   let next = isInitial(slot) ? slotAfter(table, slot) : undefined;
   for (; next !== undefined && !isInitial(next); next = slotAfter(table, next)) owned.push(next);
   if (owned.length === table.slots) return undefined;
