@@ -128,12 +128,12 @@ export class SalvageSource {
   /** Returns true if a bad block may have held a newer version of the row. */
   async mayBeOutdated(key: Buffer): Promise<boolean> {
     const from = this.engine.keyForRead(key);
-    const mayBeLost = this.remains.lost.some(
+    const isInGap = this.remains.lost.some(
       (gap) =>
         rangesOverlap(gap, { from, to: keyAfter(from) }) &&
         (gap.filter === undefined || mayContain(gap.filter, from)),
     );
-    return mayBeLost && (await this.remains.newer?.get(from)) === undefined;
+    return isInGap && (await this.remains.newer?.get(from)) === undefined;
   }
 
   /** Returns true if the row is unreadable or may be outdated. */

@@ -9,7 +9,10 @@ import { intervalOf } from '../../slot/model/table-layout.js';
 import { PmError } from '../errors.js';
 import type { ReplicasView } from '../replicas/quorum.js';
 
-/** A report describes the applied state, so the missing split or merge may still be in the replica's log. */
+/**
+ * Returns true if the reported range differs from the metadata, and no pending split or merge explains that. A report
+ * describes the applied state, so the missing change may still be in the replica's log.
+ */
 export function reportsOtherRange(
   table: TableInfo,
   slot: number,
@@ -34,6 +37,6 @@ export function requireRecordedRanges(table: TableInfo, view: ReplicasView): voi
   if (slot < 0) return;
   throw new PmError(
     'FAILED_PRECONDITION',
-    `the replicas of slot ${slot} of table ${table.name} disagree with the metadata about its key range, so the table cannot be split or merged; restore it under another name (talus restore --table --as)`,
+    `the replicas of slot ${slot} of table ${table.name} disagree with the metadata about its key range, so the table cannot be split or merged; restore an earlier backup of it under another name (talus restore --table --as)`,
   );
 }

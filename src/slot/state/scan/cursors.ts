@@ -22,6 +22,7 @@ export const CURSOR_DIGITS_MAX = 16;
 const CURSORS_MAX = 4096;
 /** Maximum total size of the remembered key names. */
 const BYTES_MAX = 1_048_576;
+const LOWEST_NAME = '';
 
 /** Returns the cursor for the start of the group's slot. */
 export function startCursorOf(groupId: number): number {
@@ -63,8 +64,9 @@ export class ScanCursors {
       cursorForName: (name) => {
         const hash = freeHashFor(name, issued);
         issued.set(hash, name);
-        // If the cursor now stands for two names, a client that sends it must start over at the first name.
-        return this.remember(hash, (this.names.get(hash) ?? name) === name ? name : '');
+        // If the cursor now stands for two names, a client that sends it must restart its scan of the slot.
+        const isAmbiguous = (this.names.get(hash) ?? name) !== name;
+        return this.remember(hash, isAmbiguous ? LOWEST_NAME : name);
       },
       nameForCursor: (cursor) => this.lookUp(cursor, issued),
     };
