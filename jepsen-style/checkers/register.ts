@@ -8,6 +8,8 @@ import { explain, type LabeledAction } from './explain.js';
 import { checkKeys, UNDECIDED_SHARE_MAX } from './keys.js';
 import { type RegisterAction, registerModel } from './models.js';
 
+const NEVER_READ = '(never read)';
+
 /**
  * Checks a history of `read`, `write` and `delete` operations. Operations that definitely failed are ignored.
  */
@@ -19,6 +21,7 @@ export function checkRegisters(operations: readonly Operation[]): CheckResult[] 
     if (list.length === 0) histories.set(operation.key, list);
     list.push(toLabeledAction(operation));
   }
+  for (const [key, history] of histories) histories.set(key, unifyUnreadWrites(history));
   const verdict = checkKeys(registerModel, histories);
   if (verdict.kind === 'illegal') {
     const detail = explain(registerModel, histories.get(verdict.key)!, verdict.verdict.prefix);
@@ -30,6 +33,21 @@ export function checkRegisters(operations: readonly Operation[]): CheckResult[] 
     return [invalid('linearizable', `${summary}: too many, e.g. ${verdict.undecided[0]}`)];
   }
   return [pass('linearizable', summary)];
+}
+
+/**
+ * Gives one value to all writes with an unknown outcome that no read observed. No operation can tell them apart, and
+ * the search then tries n of them in n ways instead of 2^n.
+ */
+function unifyUnreadWrites(
+  history: readonly LabeledAction<RegisterAction>[],
+): LabeledAction<RegisterAction>[] {
+  const found = new Set(history.map(({ action }) => (action.kind === 'read' ? action.found : undefined)));
+  return history.map((operation) => {
+    const { action, end } = operation;
+    if (action.kind !== 'write' || end !== Infinity || found.has(action.value)) return operation;
+    return { ...operation, action: { kind: 'write', value: NEVER_READ } };
+  });
 }
 
 function toLabeledAction(operation: Operation): LabeledAction<RegisterAction> {

@@ -143,6 +143,28 @@ test('register: a rejected write is ignored, and reading its value is a violatio
   );
 });
 
+test('register: many timed-out writes that nobody read leave no key undecided', () => {
+  const timedOut = Array.from({ length: 30 }, (_, i): EventSpec[] => [
+    [10 + i, 'invoke', 'write', 'k', `late${i}`],
+    [10 + i, 'info', 'write', 'k', `late${i}`],
+  ]).flat();
+  // The search first tries these writes in the order of their calls, which only a later read refutes.
+  const concurrent: EventSpec[] = [
+    [0, 'invoke', 'write', 'k', 'a'],
+    [1, 'invoke', 'write', 'k', 'b'],
+    [0, 'ok', 'write', 'k', 'OK'],
+    [1, 'ok', 'write', 'k', 'OK'],
+  ];
+  const verdictOf = (...values: string[]) => {
+    const reads = values.flatMap((value) => readAs(2, 'k', value));
+    return overallVerdict(checkRegisters(history(...timedOut, ...concurrent, ...reads).operations));
+  };
+  assert.equal(verdictOf('a'), 'pass');
+  assert.equal(verdictOf('a', 'late7', 'late3'), 'pass');
+  assert.equal(verdictOf('a', 'b'), 'fail');
+  assert.equal(verdictOf('late7', 'late3', 'late7'), 'fail');
+});
+
 test('a run with too few operations, in total or between two faults, is invalid', () => {
   const lines = [
     ...written(0, 'a'),
