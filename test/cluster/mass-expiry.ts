@@ -79,15 +79,16 @@ export async function massExpiry(
   await load.stop();
   assert.deepEqual(load.errors, []);
   const left = PERSISTENT_KEYS + load.acknowledged.size;
-  assert.deepEqual(
-    await dbSizeOnEachNode(cluster),
-    NODES.map(() => left),
-  );
+  // The wait above allows for writes in flight, so a few expired keys may remain. DBSIZE would count them.
   const countsMatch = await waitUntil(async () => {
     const counts = await Promise.all(NODES.map((node) => cluster.metric(node, 'talus_keys')));
     return counts.every((count) => count === left);
   }, SETTLE_MS_MAX);
   assert.ok(countsMatch, 'the replicas have the same key count');
+  assert.deepEqual(
+    await dbSizeOnEachNode(cluster),
+    NODES.map(() => left),
+  );
   client.close();
   return { longestGapMs, removedAfterMs };
 }
