@@ -1,5 +1,6 @@
 /** The documented searches of redis-om for Node. See ../search-applications.long.ts. */
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createClient } from 'redis-4';
 import { Repository, Schema, type Search } from 'redis-om';
 
@@ -69,9 +70,12 @@ for (const dataStructure of ['JSON', 'HASH'] as const) {
   await albums.createIndex();
   await albums.createIndex();
   await Promise.all(ALBUMS.slice(1).map(save));
-  await checkSearches(albums);
   // node-redis 4 reads this reply by position.
-  const { numDocs, indexing, percentIndexed } = await client.ft.info(`album${dataStructure}:index`);
+  const info = () => client.ft.info(`album${dataStructure}:index`);
+  // On a busy machine, the backfill takes longer than FT.CREATE waits for it.
+  while (Number((await info()).indexing) === 1) await sleep(20);
+  await checkSearches(albums);
+  const { numDocs, indexing, percentIndexed } = await info();
   assert.deepEqual([numDocs, indexing, percentIndexed].map(Number), [3, 0, 1]);
   await albums.remove('1972');
   await expectYears(albums.search(), 1969, 1984);
