@@ -36,8 +36,8 @@ export function checkRegisters(operations: readonly Operation[]): CheckResult[] 
 }
 
 /**
- * Gives one value to all writes with an unknown outcome that no read observed. No operation can tell them apart, and
- * the search then tries n of them in n ways instead of 2^n.
+ * Assigns the same value to all writes whose outcome is unknown and whose value was never read. Reads and deletes cannot
+ * tell them apart, so the search only needs to try how many of them took effect, not every subset.
  */
 function unifyUnreadWrites(
   history: readonly LabeledAction<RegisterAction>[],
