@@ -102,11 +102,9 @@ const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] 
 
 /** These bugs show only when several features meet. */
 const INTERACTION_MUTANTS = [
-  'async-coordinator-acknowledges-early',
   'estimate-reported-as-measured',
   'search-runs-last-in-multi',
   'undeclared-keys-ignore-locks',
-  'watch-ignores-undeclared-keys',
 ];
 
 export function scenarioKindFor({ name, edits }: Mutant): ScenarioKind {

@@ -9,6 +9,7 @@
 import { type AppendTransaction, checkAppends } from '../../../jepsen-style/checkers/append.js';
 import type { Reply } from '../../../src/resp/reply.js';
 import type { Random } from '../../../src/runtime/random.js';
+import { ASYNC_TABLE } from '../async-workload.js';
 import { pick } from '../scenario.js';
 import { type Command, textOf } from '../workload.js';
 
@@ -25,6 +26,7 @@ const SEPARATOR = ';';
 /** Large enough that a list is stored in pages. */
 const LIST_ITEMS = Array.from({ length: 12 }, (_, at) => `${at}`.padEnd(400, '.'));
 const TTL_MS_MAX = 20;
+const APPEND_SCRIPT = "return redis.call('append', ARGV[1], ARGV[2])";
 
 export class AppendWorkload {
   private readonly history = new Set<AppendTransaction>();
@@ -69,6 +71,28 @@ export class AppendWorkload {
   readonly appendToEach = (tag = this.randomTag()): Command[] =>
     this.keysOf(tag).map((key) => this.appendTo(key));
 
+  /** Appends in a script that declares another key. */
+  readonly appendUndeclared = (tag = this.randomTag()): Command[] => {
+    const { argv, settle } = this.appendTo(this.randomKey(tag));
+    return [{ argv: ['EVAL', APPEND_SCRIPT, '1', `${tag}declared`, ...argv.slice(1)], settle }];
+  };
+
+  /** Watches a key, reads it, and appends to it. No other append may come between the read and this one. */
+  readonly appendIfUnchanged = (tag = this.randomTag()): Command[] => {
+    const key = this.randomKey(tag);
+    let seen: readonly string[] | undefined;
+    return [
+      { argv: ['WATCH', key], settle: () => {} },
+      this.readKeys([key], ([read]) => {
+        seen = read!.values;
+      }),
+      ...this.transaction([key], [key], [], (reply) => {
+        const [missed] = parseReads([key], [reply])[0]!.values.slice(seen?.length ?? Infinity, -1);
+        if (missed !== undefined) throw new Error(`not serializable: WATCH missed ${missed} in ${key}`);
+      }),
+    ];
+  };
+
   private appendTo(key: string): Command {
     return this.appendCommand(this.newAppend(key));
   }
@@ -111,11 +135,17 @@ export class AppendWorkload {
     ];
     return [
       ...multi(create, () => {}),
-      ...this.transaction(this.keysAcross(tags).slice(0, 2), [], ['PERSIST', key], (reply) => {
+      ...this.transaction(this.keysAcross(tags).slice(0, 2), [], [['PERSIST', key]], (reply) => {
         if (reply.kind === 'integer' && Number(reply.value) === 1) this.persisted.add(key);
       }),
     ];
   };
+
+  /** Appends to one key, and runs a command in the async table. */
+  readonly appendWithAsync = (command: Args): Command[] => [
+    ...this.transaction([this.randomKey(this.randomTag())], [], [['SELECT', ASYNC_TABLE], command]),
+    { argv: ['SELECT', '0'], settle: () => {} },
+  ];
 
   // --- The final check ---
 
@@ -158,11 +188,11 @@ export class AppendWorkload {
     };
   }
 
-  /** `last` is an additional command, whose reply is passed to `onCommit`. */
+  /** The `more` commands follow the reads. `onCommit` receives the reply to the last command. */
   private transaction(
     written: readonly string[],
     read: readonly string[],
-    last?: Args,
+    more: readonly Args[] = [],
     onCommit?: (lastReply: Reply) => void,
   ): Command[] {
     const appends = written.map((key) => this.newAppend(key));
@@ -170,7 +200,7 @@ export class AppendWorkload {
     const commands = [
       ...appends.map(({ key, value }) => ['APPEND', key, value + SEPARATOR]),
       ...read.map((key) => ['GET', key]),
-      ...(last === undefined ? [] : [last]),
+      ...more,
     ];
     return multi(commands, (replies) => {
       end(replies && parseReads(read, replies.slice(appends.length)));

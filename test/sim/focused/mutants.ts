@@ -8,6 +8,8 @@ export const MUTANTS_BY_SCENARIO: Readonly<Record<string, readonly string[]>> = 
   'cold-read': ['held-write-bypasses-lock'],
   'deposed-coordinator': ['deposed-coordinator-serves-read'],
   'txn-topology': ['split-drops-locks', 'txn-locks-with-stale-topology'],
+  'async-txn-failover': ['async-coordinator-acknowledges-early'],
+  'watched-scripts': ['watch-ignores-undeclared-keys'],
   'stale-leader': ['lease-kept-during-transfer', 'read-joins-earlier-round'],
   'lost-replies': ['overtaken-request-retried'],
   'late-appends': ['stale-reply-triggers-snapshot'],

@@ -17,12 +17,14 @@ import {
 } from './raft-scenarios.js';
 import { BINLOG_PURGE, VALUE_LOG } from './storage-scenarios.js';
 import {
+  ASYNC_TXN_FAILOVER,
   COLD_READ,
   CONTENTION,
   DEPOSED_COORDINATOR,
   LATE_WRITE_SET,
   TXN_FAILOVER,
   TXN_TOPOLOGY,
+  WATCHED_SCRIPTS,
 } from './txn-scenarios.js';
 
 export const FOCUSED_SCENARIOS: ReadonlyMap<string, FocusedScenario> = new Map([
@@ -32,6 +34,8 @@ export const FOCUSED_SCENARIOS: ReadonlyMap<string, FocusedScenario> = new Map([
   ['cold-read', COLD_READ],
   ['deposed-coordinator', DEPOSED_COORDINATOR],
   ['txn-topology', TXN_TOPOLOGY],
+  ['async-txn-failover', ASYNC_TXN_FAILOVER],
+  ['watched-scripts', WATCHED_SCRIPTS],
   ['stale-leader', STALE_LEADER],
   ['lost-replies', LOST_REPLIES],
   ['late-appends', LATE_APPENDS],

@@ -1,22 +1,26 @@
-/** Focused scenarios for cross-slot transactions (docs/internals/transactions.md). */
+/** Focused scenarios for transactions (docs/internals/transactions.md). */
 import type { Random } from '../../../src/runtime/random.js';
 import { groupIdOfKey, slotAfter, slotOfKey } from '../../../src/slot/model/table-layout.js';
 import { listTxnRecords } from '../../../src/slot/txn/txn-records.js';
 import { areOperationsDone } from '../admin-operations.js';
 import { misroute } from '../misrouting.js';
 import { pick, type Scenario } from '../scenario.js';
+import { asyncTable } from '../scripted-failover.js';
 import type { SimMachine } from '../sim-machine.js';
 import { TAGS, type Tag } from './append-workload.js';
 import type { FocusedRun, FocusedScenario } from './focused-run.js';
 import { BASE_NODE, focusedSettings } from './settings.js';
 import type { Operation } from './traffic.js';
 
-/** A slot that takes part in the round's transaction. */
-interface Party {
-  readonly tag: Tag;
+/** A slot, and the machine that leads it at the start of the round. */
+interface Leader {
   readonly groupId: number;
-  /** The slot's leader at the start of the round. */
   readonly machine: SimMachine;
+}
+
+/** A slot that takes part in the round's transaction. */
+interface Party extends Leader {
+  readonly tag: Tag;
 }
 
 interface Parties {
@@ -45,7 +49,7 @@ async function chooseParties(run: FocusedRun): Promise<Parties> {
   return { coordinator, participant, tags: [coordinator.tag, participant.tag] };
 }
 
-function hasLock(run: FocusedRun, { groupId, machine }: Pick<Party, 'groupId' | 'machine'>): boolean {
+function hasLock(run: FocusedRun, { groupId, machine }: Leader): boolean {
   return [...run.replica(machine, groupId)!.state.locks.lockHolders].length > 0;
 }
 
@@ -224,5 +228,52 @@ export const TXN_TOPOLOGY: FocusedScenario = {
       await run.sleepUpTo(6);
       end();
     }
+  },
+};
+
+/**
+ * A transaction writes to a quorum table and an async table. The async slot's leader crashes before its followers or
+ * the other slot have learned the outcome. A script makes the async slot the coordinator.
+ */
+export const ASYNC_TXN_FAILOVER: FocusedScenario = {
+  settings: () => focusedSettings({ cluster: { asyncTable: asyncTable(1) } }),
+  rounds: 3,
+  async round(run) {
+    const { sim, traffic, workload } = run;
+    const machines = run.shuffle(sim.machines);
+    const [quorumSlot, asyncSlot] = sim.placement.topology!.tables.map(({ groups }, at) => ({
+      groupId: groups[0]!.groupId,
+      machine: machines[at]!,
+    })) as [Leader, Leader];
+    for (const { groupId, machine } of [quorumSlot, asyncSlot]) await run.moveLeader(groupId, machine);
+    await traffic.runFor(10, [workload.append, workload.read]);
+    await run.recover();
+    const command = run.pick([
+      ['MSET', 'x', '1', 'y', '2'],
+      ['EVAL', "return redis.call('incr', KEYS[1])", '1', 'x'],
+    ]);
+    run.impair('stall', ['sync'], asyncSlot.machine);
+    traffic.send(() => workload.appendWithAsync(command), machines[2]);
+    await run.until(() => hasLock(run, quorumSlot), STEP_MS_MAX);
+    run.impair('stall', ['request'], asyncSlot.machine);
+    await run.sleepUpTo(STEP_MS_MAX);
+    run.crash(asyncSlot.machine, run.pick(['kill', 'torn'] as const));
+    await run.sleepUpTo(1500);
+  },
+};
+
+/** Watched transactions compete with scripts that write undeclared keys, and that wait for replication. */
+export const WATCHED_SCRIPTS: FocusedScenario = {
+  settings: () => focusedSettings({}),
+  rounds: 3,
+  async round(run) {
+    const { traffic, workload: w } = run;
+    const tag = run.pick(TAGS);
+    traffic.start([() => w.appendUndeclared(tag), () => w.appendIfUnchanged(tag)], 4000);
+    await run.sleepUpTo(20);
+    const resume = run.impair('stall', ['sync'], run.leader(run.table.groups[0]!.groupId)!);
+    await run.sleepUpTo(20);
+    resume();
+    await run.sleep(10);
   },
 };
