@@ -87,7 +87,8 @@ export class AppendWorkload {
         seen = read!.values;
       }),
       ...this.transaction([key], [key], [], (reply) => {
-        const [missed] = parseReads([key], [reply])[0]!.values.slice(seen?.length ?? Infinity, -1);
+        if (seen === undefined) return;
+        const [missed] = parseReads([key], [reply])[0]!.values.slice(seen.length, -1);
         if (missed !== undefined) throw new Error(`not serializable: WATCH missed ${missed} in ${key}`);
       }),
     ];
