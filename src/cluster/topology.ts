@@ -304,6 +304,8 @@ export interface ReplicaReport {
   readonly keysOf?: string;
   /** The suggested split key. Only the leader of a slot in a range-partitioned table reports it. */
   readonly cutAt?: string;
+  /** Absent once the replica has given up its keys for a merge, and in reports from older versions. */
+  readonly ownsKeys?: boolean;
   /** The Raft configuration that the replica has applied. Followers that run an older version omit it. */
   readonly configuration?: ReportedConfiguration;
 }

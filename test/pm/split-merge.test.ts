@@ -25,6 +25,7 @@ class Cluster {
   names = 0;
   /** The nodes whose replica of the first slot has the range of the whole table. */
   unsplitNodeIds: readonly number[] = [];
+  performsMerges = true;
 
   static async start(limits?: AutoSplitLimits): Promise<Cluster> {
     const cluster = new Cluster();
@@ -58,7 +59,8 @@ class Cluster {
   }
 
   private replicasIn(table: TableInfo, nodeId: number): readonly ReplicaReport[] {
-    const { cuts = [], merges = [] } = table;
+    const { cuts = [] } = table;
+    const merges = this.performsMerges ? (table.merges ?? []) : [];
     const own = table.groups.map((group, slot) => {
       const isUnsplit = slot === 0 && this.unsplitNodeIds.includes(nodeId);
       const interval = isUnsplit ? { from: 0, to: HASH_SLOTS } : intervalOf(table, slot);
@@ -76,6 +78,7 @@ class Cluster {
       ...{ groupId, role: nodeId === 1 ? 'leader' : 'follower', leaderNodeId: 1, term: 2 },
       ...{ lastIndex: 5, commitIndex: 5, appliedIndex: 5, keys: 0 },
       keysOf: formatInterval(withSource(groupId, interval)),
+      ownsKeys: !merges.some(({ guestId }) => guestId === groupId),
       ...(isByRange(table)
         ? { bytes: this.bytesIn(interval), cutAt: this.newestName }
         : { bytes: (this.tableBytes * sizeOf(interval)) / HASH_SLOTS }),
@@ -156,6 +159,38 @@ test('a table is neither split nor merged if all replicas of one of its slots ha
   await cluster.pass(1);
   await clock.settle(operations.splitSlot('default', 1));
 });
+
+test('a merge whose target has missed the split does not remove a source that still owns its keys', async () => {
+  const cluster = await Cluster.start();
+  const { operations } = cluster.pm.manager;
+  const { clock } = cluster.harness;
+  await clock.settle(operations.setSlots('default', 2));
+  await cluster.pass(30);
+  cluster.performsMerges = false;
+  await clock.settle(operations.mergeSlot('default', 0));
+  cluster.unsplitNodeIds = [1, 2, 3];
+  await cluster.pass(30);
+  assert.equal(cluster.table.slots, 2);
+
+  cluster.unsplitNodeIds = [];
+  cluster.performsMerges = true;
+  await cluster.pass(3);
+  assert.equal(cluster.table.slots, 1);
+});
+
+for (const cause of ['a running operation', 'the size limit'])
+  test(`${cause} splits no slot while all replicas of another have missed a split`, async () => {
+    const cluster = await Cluster.start({ bytes: 1000, ops: 0, slots: 32 });
+    if (cause === 'the size limit') cluster.tableBytes = 30_000;
+    else await cluster.harness.clock.settle(cluster.pm.manager.operations.setSlots('default', 32));
+    cluster.unsplitNodeIds = [1, 2, 3];
+    await cluster.pass(60);
+    assert.ok(cluster.table.slots < 32, `${cluster.table.slots} slots`);
+
+    cluster.unsplitNodeIds = [];
+    await cluster.pass(60);
+    assert.equal(cluster.table.slots, 32);
+  });
 
 test('large slots are split up to the slot limit, and merged again when they shrink', async () => {
   const cluster = await Cluster.start({ bytes: 1000, ops: 0, slots: 40 });

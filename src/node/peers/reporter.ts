@@ -154,6 +154,7 @@ function buildReplicaReport(slot: NodeSlot, { bytes, cutAt }: SlotSize): Replica
     appliedIndex,
     keys: slot.state.keys,
     keysOf: formatKeyRange(slot),
+    ...(slot.state.ownership.mergeTarget === undefined && { ownsKeys: true }),
     ...(bytes !== undefined && { bytes }),
     ...(role === 'leader' && cutAt !== undefined && { cutAt }),
     configuration: toReportedConfiguration(configuration),

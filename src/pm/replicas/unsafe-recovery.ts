@@ -132,7 +132,7 @@ export function planUnsafeRecovery(
   const text = [
     `${slotLabel}: ${nodeLabel(state, nodeId)} becomes the only voter`,
     describeDataLoss(survivor, state, group, view),
-    ...(reportsOtherRange(table, slot, survivor.report) ? [OUTDATED_RANGE_WARNING] : []),
+    ...(reportsOtherRange(table, slot, survivor.report, view) ? [OUTDATED_RANGE_WARNING] : []),
   ].join('; ');
   return { change: { putTable: { ...table, groups } }, survivorNodeId: nodeId, text };
 }

@@ -24,6 +24,7 @@ import { isRunning, isSplitOrMergeOperation } from '../operations/operation.js';
 import type { PlannedAction, Planner } from '../planner-loop.js';
 import { chooseLoadSplitKey, type LoadSplitDecision, type SplitBlockedReason } from './load-split-key.js';
 import { addMerges, chooseMerges } from './merges.js';
+import { findSlotWithOtherRange, type RangesView } from './missed-changes.js';
 import { supportsSplits } from './split-merge-progress.js';
 import { addSplits, CONCURRENT_SPLITS_MAX, findMidpoint, type SplitRequest } from './splits.js';
 
@@ -60,7 +61,7 @@ export class AutoSplitter implements Planner {
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
     private readonly limits: AutoSplitLimits,
-    private readonly view: Pick<NodeRegistry, 'leaderOf' | 'loadOf' | 'isAlive' | 'utilization'>,
+    private readonly view: RangesView & Pick<NodeRegistry, 'loadOf' | 'isAlive' | 'utilization'>,
   ) {}
 
   /**
@@ -100,7 +101,7 @@ export class AutoSplitter implements Planner {
         hasOperation || splittingOrMergingGroups(table).size > 0
           ? undefined
           : this.planForTable(state, table);
-      if (change !== undefined) return change;
+      if (change !== undefined && findSlotWithOtherRange(table, this.view) === undefined) return change;
     }
     return undefined;
   }

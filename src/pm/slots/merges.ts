@@ -25,6 +25,7 @@ import { PmError } from '../errors.js';
 import { type Change, findTable, requireSlot, type State } from '../model.js';
 import type { NodesView } from '../nodes/removal.js';
 import { withMembers } from '../tables.js';
+import { sourceOwnsKeys } from './missed-changes.js';
 import { assertNotSplittingOrMerging, type LeadersView, pinSlotCount, slotSize } from './splits.js';
 
 /** The maximum number of concurrent merges per table. */
@@ -108,8 +109,13 @@ export function completeFinishedMerges(state: State, view: NodesView): Change | 
 /**
  * Returns whether every voter of the target reports the merged key range (in `keysOf`). A voter whose node is
  * down delays completion until the node comes back or is replaced.
+ *
+ * The range alone is no proof, because a target that missed the split of these two slots has it too. The source
+ * must also have given up its keys.
  */
-function isDone(table: TableInfo, { groupId, guestId: sourceId }: Merge, view: NodesView): boolean {
+function isDone(table: TableInfo, merge: Merge, view: NodesView): boolean {
+  if (sourceOwnsKeys(merge, view)) return false;
+  const { groupId, guestId: sourceId } = merge;
   const mergedRange = formatInterval(
     joinIntervals(intervalOfGroup(table, groupId)!, intervalOfGroup(table, sourceId)!),
   );

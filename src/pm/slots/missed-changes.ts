@@ -3,11 +3,19 @@
  * recovery from a replica that had fallen behind.
  */
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
-import type { ReplicaReport, TableInfo } from '../../cluster/topology.js';
+import type { Merge, ReplicaReport, TableInfo } from '../../cluster/topology.js';
 import { formatInterval } from '../../slot/model/position.js';
 import { intervalOf } from '../../slot/model/table-layout.js';
 import { PmError } from '../errors.js';
 import type { ReplicasView } from '../replicas/quorum.js';
+
+export type RangesView = Pick<ReplicasView, 'leaderOf' | 'replicaOf' | 'nodesWithReplica'>;
+
+/** Returns true if the source of the merge has replicas, and none of them has given up its keys. */
+export function sourceOwnsKeys({ guestId: sourceId }: Merge, view: RangesView): boolean {
+  const nodeIds = view.nodesWithReplica(sourceId);
+  return nodeIds.length > 0 && nodeIds.every((nodeId) => view.replicaOf(nodeId, sourceId)?.ownsKeys);
+}
 
 /**
  * Returns true if the reported range differs from the metadata, and no pending split or merge explains that. A report
@@ -17,24 +25,31 @@ export function reportsOtherRange(
   table: TableInfo,
   slot: number,
   report: ReplicaReport | undefined,
+  view: RangesView,
 ): boolean {
   if (!report?.keysOf || report.keysOf === formatInterval(intervalOf(table, slot))) return false;
-  return !splittingOrMergingGroups(table).has(report.groupId);
+  const merge = table.merges?.find(({ groupId }) => groupId === report.groupId);
+  return merge ? sourceOwnsKeys(merge, view) : !splittingOrMergingGroups(table).has(report.groupId);
 }
 
 /**
- * Throws if all voters of one of the table's slots have another range than the metadata. A split would then create
- * overlapping slots. A merge would seem to be complete at once, and its source would be discarded.
+ * Returns a slot whose voters all have another range than the metadata. Its table must not be split or merged: a split
+ * would create overlapping slots, and a merge could not complete.
  */
-export function requireRecordedRanges(table: TableInfo, view: ReplicasView): void {
+export function findSlotWithOtherRange(table: TableInfo, view: RangesView): number | undefined {
   const slot = table.groups.findIndex(({ groupId }, at) =>
     view
       .leaderOf(groupId)
       ?.report.configuration?.voters.every(({ nodeId }) =>
-        reportsOtherRange(table, at, view.replicaOf(nodeId, groupId)),
+        reportsOtherRange(table, at, view.replicaOf(nodeId, groupId), view),
       ),
   );
-  if (slot < 0) return;
+  return slot < 0 ? undefined : slot;
+}
+
+export function requireRecordedRanges(table: TableInfo, view: RangesView): void {
+  const slot = findSlotWithOtherRange(table, view);
+  if (slot === undefined) return;
   throw new PmError(
     'FAILED_PRECONDITION',
     `the replicas of slot ${slot} of table ${table.name} disagree with the metadata about its key range, so the table cannot be split or merged; restore an earlier backup of it under another name (talus restore --table --as)`,

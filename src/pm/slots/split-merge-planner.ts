@@ -18,6 +18,7 @@ import { isRunning, isSplitOrMergeOperation, markEnded, withOperation } from '..
 import type { PlannedAction, Planner } from '../planner-loop.js';
 import type { AutoSplitter } from './auto-split.js';
 import { addMerges, chooseMerges, colocateMergeReplicas, completeFinishedMerges } from './merges.js';
+import { findSlotWithOtherRange } from './missed-changes.js';
 import { remainingSlotChanges } from './split-merge-progress.js';
 import { addSplits, chooseSplits, completeFinishedSplits, type LeadersView } from './splits.js';
 
@@ -83,7 +84,8 @@ export class SplitMergePlanner implements Planner {
         operation.kind === 'slots'
           ? stepTowardSlotCount(state, table, operation.slots!, this.nodeRegistry)
           : undefined;
-      if (change !== undefined) return change;
+      if (change !== undefined && findSlotWithOtherRange(table, this.nodeRegistry) === undefined)
+        return change;
     }
     return undefined;
   }

@@ -117,12 +117,13 @@ function decodeCorruptMember({ groupId, incarnation, why: reason }: CorruptMembe
 }
 
 function decodeReplica(wire: WireReplica): ReplicaReport {
-  const { configuration, bytes, keysOf, cutAt, lastTerm, ...rest } = wire;
+  const { configuration, bytes, keysOf, cutAt, ownsKeys, lastTerm, ...rest } = wire;
   const role = decodeRole(rest.role);
   const optionalFields = {
     ...(bytes && { bytes }),
     ...(keysOf && { keysOf }),
     ...(cutAt && cutAt.length > 0 && { cutAt: toLatin1(cutAt) }),
+    ...(ownsKeys && { ownsKeys }),
     ...(lastTerm && { lastTerm }),
   };
   const replica = { ...rest, ...optionalFields };

@@ -83,6 +83,7 @@ function isSameReplicaReport(a: ReplicaReport, b: ReplicaReport | undefined): bo
     a.bytes === b.bytes &&
     a.keysOf === b.keysOf &&
     a.cutAt === b.cutAt &&
+    a.ownsKeys === b.ownsKeys &&
     isSameConfiguration(a.configuration, b.configuration)
   );
 }
