@@ -77,7 +77,10 @@ const configuration = fc.record({ voters: members, learners: fc.array(member), j
 const report: fc.Arbitrary<ReportDelta> = fc
   .array(
     fc.oneof(
-      fc.record({ ...replica, role: fc.constant('leader' as const), configuration }, PLAIN),
+      fc.record(
+        { ...replica, role: fc.constant('leader' as const), configuration, ownsKeys: fc.constant(true) },
+        PLAIN,
+      ),
       fc.record({ ...replica, role: fc.constantFrom('follower', 'candidate', 'learner') }, PLAIN),
     ) as fc.Arbitrary<ReportDelta['replicas'][number]>,
     { maxLength: 4 },

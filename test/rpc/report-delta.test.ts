@@ -23,6 +23,7 @@ const replica: fc.Arbitrary<ReplicaReport> = fc.record(
     commitIndex: few,
     appliedIndex: few,
     keys: few,
+    ownsKeys: fc.constant(true),
     configuration,
   },
   {

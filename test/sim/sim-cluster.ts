@@ -76,6 +76,8 @@ export class SimCluster {
   private readonly transfers = new Set<string>();
   /** The last client number that was assigned. */
   clientNumber = 0;
+  /** Set before an unsafe recovery that discards committed entries, after which the invariants cannot hold. */
+  isHistoryRewritten = false;
 
   constructor(private readonly options: SimClusterOptions) {
     const { seed, scenario } = options;
@@ -87,7 +89,9 @@ export class SimCluster {
     this.invariants = new Invariants({
       codec,
       reporter: {
-        fail: (reason) => this.scheduler.fail(new Error(reason)),
+        fail: (reason) => {
+          if (!this.isHistoryRewritten) this.scheduler.fail(new Error(reason));
+        },
         counted: (what, times) => this.counted(what, times),
       },
       settings: scenario.node.slot,
