@@ -160,7 +160,7 @@ test('a table is neither split nor merged if all replicas of one of its slots ha
   await clock.settle(operations.splitSlot('default', 1));
 });
 
-test('a merge whose target has missed the split does not remove a source that still owns its keys', async () => {
+test('a merge whose target has missed the split is cancelled', async () => {
   const cluster = await Cluster.start();
   const { operations } = cluster.pm.manager;
   const { clock } = cluster.harness;
@@ -170,12 +170,8 @@ test('a merge whose target has missed the split does not remove a source that st
   await clock.settle(operations.mergeSlot('default', 0));
   cluster.unsplitNodeIds = [1, 2, 3];
   await cluster.pass(30);
-  assert.equal(cluster.table.slots, 2);
-
-  cluster.unsplitNodeIds = [];
-  cluster.performsMerges = true;
-  await cluster.pass(3);
-  assert.equal(cluster.table.slots, 1);
+  assert.deepEqual([cluster.table.slots, cluster.table.merges], [2, undefined]);
+  assert.equal(cluster.pm.manager.state().operations.at(-1)!.state, 'cancelled');
 });
 
 for (const cause of ['a running operation', 'the size limit'])

@@ -240,35 +240,50 @@ for (const missesSplit of [true, false])
       assert.equal(text.includes('has not applied a split'), missesSplit, text);
     }));
 
-test('a pending merge keeps its healthy source if the target is recovered from a replica that missed the split', () =>
-  withScriptedFailover({ machines: 5, replicas: 3, by: 'range' }, async (cluster) => {
-    const { sim } = cluster;
-    const { operations, slotRecovery } = sim.placement.pm!.manager;
-    const settle = <T>(work: Promise<T>) => sim.scheduler.settle(work, WAIT_MS_MAX * 1000, 'PM');
-    const machineOf = (id: number) => sim.machines.find(({ nodeId }) => nodeId === id)!;
-    const nameOf = (id: number) => sim.placement.topology!.nodes.find(({ nodeId }) => nodeId === id)!.name;
-    const isReplicated = () => sim.replicasOf(tableOf(cluster).groups[0]!.groupId).length === 3;
-    await sim.wait('three replicas', WAIT_MS_MAX, isReplicated);
-    await cluster.settle();
-    const hosts = desiredNodeIds(tableOf(cluster).groups[0]!).toSorted((a, b) => a - b);
-    const spares = sim.machines.filter(({ nodeId }) => !hosts.includes(nodeId));
-    const [survivor, ...lost] = hosts.map(machineOf);
-    sim.stopMachine(survivor!, 'kill');
-    begin(cluster, ['split', 0, 'm']);
-    await sim.wait('the split', WAIT_MS_MAX, () => tableOf(cluster).slots === 2);
-    for (const [at, { nodeId }] of spares.entries()) {
-      await settle(operations.move('default', 1, nameOf(hosts[at]!), nameOf(nodeId)));
-      await cluster.pass(3 * CHANGE_MS);
-    }
-    begin(cluster, ['merge', 0]);
-    await cluster.pass(CHANGE_MS);
-    for (const machine of lost) sim.stopMachine(machine, 'kill');
-    survivor!.boot();
-    await cluster.pass(4 * CHANGE_MS);
-    assert.deepEqual(await cluster.connect().run('SET z acknowledged'), ['OK']);
+for (const isSourceDown of [false, true])
+  test(`a pending merge keeps its ${isSourceDown ? 'unreachable' : 'healthy'} source if the target is recovered from a replica that missed the split`, () =>
+    withScriptedFailover({ machines: 6, replicas: 3, by: 'range' }, async (cluster) => {
+      const { sim } = cluster;
+      const manager = () => sim.placement.pm!.manager;
+      const settle = <T>(work: Promise<T>) => sim.scheduler.settle(work, WAIT_MS_MAX * 1000, 'PM');
+      const machineOf = (id: number) => sim.machines.find(({ nodeId }) => nodeId === id)!;
+      const nameOf = (id: number) => sim.placement.topology!.nodes.find(({ nodeId }) => nodeId === id)!.name;
+      const isReplicated = () => sim.replicasOf(tableOf(cluster).groups[0]!.groupId).length === 3;
+      await sim.wait('three replicas', WAIT_MS_MAX, isReplicated);
+      await cluster.settle();
+      const hosts = desiredNodeIds(tableOf(cluster).groups[0]!).toSorted((a, b) => a - b);
+      const spares = sim.machines.filter(({ nodeId }) => !hosts.includes(nodeId));
+      const [survivor, ...lost] = hosts.map(machineOf);
+      sim.stopMachine(survivor!, 'kill');
+      begin(cluster, ['split', 0, 'm']);
+      await sim.wait('the split', WAIT_MS_MAX, () => tableOf(cluster).slots === 2);
+      for (const [at, { nodeId }] of spares.entries()) {
+        await settle(manager().operations.move('default', 1, nameOf(hosts[at]!), nameOf(nodeId)));
+        await cluster.pass(3 * CHANGE_MS);
+      }
+      begin(cluster, ['merge', 0]);
+      await cluster.pass(CHANGE_MS);
+      for (const machine of lost) sim.stopMachine(machine, 'kill');
+      survivor!.boot();
+      await cluster.pass(4 * CHANGE_MS);
+      assert.deepEqual(await cluster.connect().run('SET z acknowledged'), ['OK']);
+      if (isSourceDown) {
+        for (const machine of spares) sim.stopMachine(machine, 'kill');
+        sim.placement.crash();
+        sim.placement.start();
+        await cluster.pass(5 * CHANGE_MS);
+      }
 
-    sim.isHistoryRewritten = true;
-    assert.match((await settle(slotRecovery.recover('default', 0, false))).text, /has not applied a split/);
-    await cluster.pass(4 * CHANGE_MS);
-    assert.deepEqual(await cluster.connect().run('GET z'), ['acknowledged']);
-  }));
+      sim.isHistoryRewritten = true;
+      assert.match(
+        (await settle(manager().slotRecovery.recover('default', 0, false))).text,
+        /has not applied a split/,
+      );
+      await cluster.pass(4 * CHANGE_MS);
+      if (isSourceDown) for (const machine of spares) machine.boot();
+      await sim.wait('the merge to end', WAIT_MS_MAX, () => tableOf(cluster).merges === undefined);
+      await cluster.pass(CHANGE_MS);
+      // A SCAN tells the node the survivor's range, which must not change where it sends the source's keys.
+      await cluster.connect().run('SCAN 0');
+      assert.deepEqual(await cluster.connect().run('GET z'), ['acknowledged']);
+    }));

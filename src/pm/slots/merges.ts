@@ -5,8 +5,8 @@
  * PM only records a pending `Merge` in the table. The slots' leaders perform it, and their Raft logs are the
  * source of truth. The slot with the lower number is the target and remains. The other slot is the source
  * (`guestId`). Each replica of the target absorbs the source's replica on the same node, so PM first moves
- * the source's replicas to the target's nodes. Once the target's voters report the merged range, PM removes
- * the source from the table.
+ * the source's replicas to the target's nodes. Once the target's voters report the merged range, and the
+ * source has given up its keys, PM removes the source from the table.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -24,8 +24,9 @@ import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
 import { type Change, findTable, requireSlot, type State } from '../model.js';
 import type { NodesView } from '../nodes/removal.js';
+import { findRunningOperation, markEnded, withOperation } from '../operations/operation.js';
 import { withMembers } from '../tables.js';
-import { sourceOwnsKeys } from './missed-changes.js';
+import { hasSourceLeft } from './missed-changes.js';
 import { assertNotSplittingOrMerging, type LeadersView, pinSlotCount, slotSize } from './splits.js';
 
 /** The maximum number of concurrent merges per table. */
@@ -100,22 +101,52 @@ function createMerge({ groups }: TableInfo, slot: number, next: number): Merge {
  */
 export function completeFinishedMerges(state: State, view: NodesView): Change | undefined {
   for (const table of state.tables) {
-    const done = (table.merges ?? []).filter((merge) => isDone(table, merge, view));
+    const done = (table.merges ?? []).filter(
+      (merge) => hasMergedRange(table, merge, view) && hasSourceLeft(merge, view),
+    );
     if (done.length > 0) return { putTable: done.reduce(tableAfterMerge, table) };
   }
   return undefined;
 }
 
 /**
+ * Returns the change that cancels a merge whose target has the merged range while its source still serves its keys.
+ * Such a target has missed the split of the two slots (`pm/slots/missed-changes.ts`), so the merge can never happen.
+ */
+export function cancelImpossibleMerge(state: State, view: NodesView, nowMs: number): Change | undefined {
+  for (const table of state.tables) {
+    const { merges = [], ...rest } = table;
+    const impossible = merges.find(
+      (merge) =>
+        hasMergedRange(table, merge, view) && !hasSourceLeft(merge, view) && isServing(merge.guestId, view),
+    );
+    if (impossible === undefined) continue;
+    const others = merges.filter((merge) => merge !== impossible);
+    const [operation] = [impossible.groupId, impossible.guestId].flatMap(
+      (groupId) =>
+        findRunningOperation(state.operations, { kind: 'merge', tableId: table.tableId, groupId }) ?? [],
+    );
+    return {
+      putTable: { ...rest, ...(others.length > 0 && { merges: others }) },
+      ...(operation && {
+        operations: withOperation(state.operations, markEnded(operation, 'cancelled', nowMs)),
+      }),
+    };
+  }
+  return undefined;
+}
+
+/** Returns whether the group's leader has applied its whole log, which might otherwise hold a step of the merge. */
+function isServing(groupId: number, view: NodesView): boolean {
+  const report = view.leaderOf(groupId)?.report;
+  return report !== undefined && report.appliedIndex === report.lastIndex;
+}
+
+/**
  * Returns whether every voter of the target reports the merged key range (in `keysOf`). A voter whose node is
  * down delays completion until the node comes back or is replaced.
- *
- * The range alone is no proof, because a target that missed the split of these two slots has it too. The source
- * must also have given up its keys.
  */
-function isDone(table: TableInfo, merge: Merge, view: NodesView): boolean {
-  if (sourceOwnsKeys(merge, view)) return false;
-  const { groupId, guestId: sourceId } = merge;
+function hasMergedRange(table: TableInfo, { groupId, guestId: sourceId }: Merge, view: NodesView): boolean {
   const mergedRange = formatInterval(
     joinIntervals(intervalOfGroup(table, groupId)!, intervalOfGroup(table, sourceId)!),
   );

@@ -11,10 +11,9 @@ import type { ReplicasView } from '../replicas/quorum.js';
 
 export type RangesView = Pick<ReplicasView, 'leaderOf' | 'replicaOf' | 'nodesWithReplica'>;
 
-/** Returns true if the source of the merge has replicas, and none of them has given up its keys. */
-export function sourceOwnsKeys({ guestId: sourceId }: Merge, view: RangesView): boolean {
-  const nodeIds = view.nodesWithReplica(sourceId);
-  return nodeIds.length > 0 && nodeIds.every((nodeId) => view.replicaOf(nodeId, sourceId)?.ownsKeys);
+/** Returns whether a replica of the merge's source has given up its keys, or runs a version that does not say. */
+export function hasSourceLeft({ guestId: sourceId }: Merge, view: RangesView): boolean {
+  return view.nodesWithReplica(sourceId).some((nodeId) => !view.replicaOf(nodeId, sourceId)?.ownsKeys);
 }
 
 /**
@@ -29,7 +28,7 @@ export function reportsOtherRange(
 ): boolean {
   if (!report?.keysOf || report.keysOf === formatInterval(intervalOf(table, slot))) return false;
   const merge = table.merges?.find(({ groupId }) => groupId === report.groupId);
-  return merge ? sourceOwnsKeys(merge, view) : !splittingOrMergingGroups(table).has(report.groupId);
+  return merge ? !hasSourceLeft(merge, view) : !splittingOrMergingGroups(table).has(report.groupId);
 }
 
 /**

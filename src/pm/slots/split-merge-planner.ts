@@ -17,7 +17,13 @@ import type { NodeRegistry } from '../nodes/registry.js';
 import { isRunning, isSplitOrMergeOperation, markEnded, withOperation } from '../operations/operation.js';
 import type { PlannedAction, Planner } from '../planner-loop.js';
 import type { AutoSplitter } from './auto-split.js';
-import { addMerges, chooseMerges, colocateMergeReplicas, completeFinishedMerges } from './merges.js';
+import {
+  addMerges,
+  cancelImpossibleMerge,
+  chooseMerges,
+  colocateMergeReplicas,
+  completeFinishedMerges,
+} from './merges.js';
 import { findSlotWithOtherRange } from './missed-changes.js';
 import { remainingSlotChanges } from './split-merge-progress.js';
 import { addSplits, chooseSplits, completeFinishedSplits, type LeadersView } from './splits.js';
@@ -60,14 +66,15 @@ export class SplitMergePlanner implements Planner {
   }
 
   /**
-   * Returns the next change for the splits and merges in progress. It either records a completed one, or
-   * moves replicas in preparation for a merge.
+   * Returns the next change for the splits and merges in progress. It records a completed one, cancels an
+   * impossible merge, or moves replicas in preparation for a merge.
    */
   private advancePending(state: State): Change | undefined {
     const { nodeRegistry } = this;
     return (
       completeFinishedSplits(state, nodeRegistry) ??
       completeFinishedMerges(state, nodeRegistry) ??
+      cancelImpossibleMerge(state, nodeRegistry, this.env.wallMs()) ??
       colocateMergeReplicas(state, nodeRegistry)
     );
   }
