@@ -1,8 +1,8 @@
 /** Tests the temporary files that SYNC uses to send a table as an RDB stream. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate as turn } from 'node:timers/promises';
 import { temporaryDirectory } from '../../testkit/directories.js';
+import { waitUntil } from '../../testkit/processes.js';
 import { SessionHarness, table } from './session-harness.js';
 
 test('a large value is spooled in the data directory, which may be the only writable one', async (context) => {
@@ -19,10 +19,11 @@ test('a large value is spooled in the data directory, which may be the only writ
   assert.equal(await client.send('SETRANGE large 2000000 x'), ':2000001');
   client.stream.writes.length = 0;
   client.connection.received(Buffer.from('SYNC\r\n'));
-  for (let round = 0; round < 2000 && !client.stream.ended && !client.stream.destroyed; round++) {
-    await turn();
+  const hasEnded = async (): Promise<boolean> => {
     await harness.routing.clock.pass(5);
-  }
+    return client.stream.ended || client.stream.destroyed;
+  };
+  assert.ok(await waitUntil(hasEnded, 60_000, 1), 'the stream did not end');
   const output = client.stream.text;
   const [, eofMarker] = /^\$EOF:(\w{40})\r\nREDIS/.exec(output) ?? [];
   assert.ok(eofMarker !== undefined && output.endsWith(eofMarker), output.slice(-200));
