@@ -43,6 +43,18 @@ class Cluster {
     return this.pm.manager.state().tables[0]!;
   }
 
+  /** Records an unsafe recovery of the first slot. */
+  async markRecovered(): Promise<void> {
+    const [first, ...others] = this.table.groups;
+    const members = desiredMembers(first!);
+    const recovery = { survivor: members[0]!, givenUp: [] };
+    const putTable = {
+      ...this.table,
+      groups: [{ ...first!, members, nextIncarnation: 1, recovery }, ...others],
+    };
+    await this.harness.clock.settle(this.pm.manager.catalog.commit(() => ({ putTable })));
+  }
+
   /** Advances time. Every second the nodes complete their pending splits and merges, and report. */
   async pass(seconds: number): Promise<void> {
     for (let second = 0; second < seconds; second++) {
@@ -160,19 +172,21 @@ test('a table is neither split nor merged if all replicas of one of its slots ha
   await clock.settle(operations.splitSlot('default', 1));
 });
 
-test('a merge whose target has missed the split is cancelled', async () => {
-  const cluster = await Cluster.start();
-  const { operations } = cluster.pm.manager;
-  const { clock } = cluster.harness;
-  await clock.settle(operations.setSlots('default', 2));
-  await cluster.pass(30);
-  cluster.performsMerges = false;
-  await clock.settle(operations.mergeSlot('default', 0));
-  cluster.unsplitNodeIds = [1, 2, 3];
-  await cluster.pass(30);
-  assert.deepEqual([cluster.table.slots, cluster.table.merges], [2, undefined]);
-  assert.equal(cluster.pm.manager.state().operations.at(-1)!.state, 'cancelled');
-});
+for (const isRecovered of [true, false])
+  test(`a merge whose target has the merged range ${isRecovered ? 'after an unsafe recovery is cancelled' : 'is complete, whatever its source last reported'}`, async () => {
+    const cluster = await Cluster.start();
+    const { operations } = cluster.pm.manager;
+    const { clock } = cluster.harness;
+    await clock.settle(operations.setSlots('default', 2));
+    await cluster.pass(30);
+    cluster.performsMerges = false;
+    await clock.settle(operations.mergeSlot('default', 0));
+    if (isRecovered) await cluster.markRecovered();
+    cluster.unsplitNodeIds = [1, 2, 3];
+    await cluster.pass(30);
+    assert.deepEqual([cluster.table.slots, cluster.table.merges], [isRecovered ? 2 : 1, undefined]);
+    assert.equal(cluster.pm.manager.state().operations.at(-1)!.state, isRecovered ? 'cancelled' : 'done');
+  });
 
 for (const cause of ['a running operation', 'the size limit'])
   test(`${cause} splits no slot while all replicas of another have missed a split`, async () => {

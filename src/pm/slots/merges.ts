@@ -5,8 +5,8 @@
  * PM only records a pending `Merge` in the table. The slots' leaders perform it, and their Raft logs are the
  * source of truth. The slot with the lower number is the target and remains. The other slot is the source
  * (`guestId`). Each replica of the target absorbs the source's replica on the same node, so PM first moves
- * the source's replicas to the target's nodes. Once the target's voters report the merged range, and the
- * source has given up its keys, PM removes the source from the table.
+ * the source's replicas to the target's nodes. Once the target's voters report the merged range, PM removes
+ * the source from the table.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -26,7 +26,7 @@ import { type Change, findTable, requireSlot, type State } from '../model.js';
 import type { NodesView } from '../nodes/removal.js';
 import { findRunningOperation, markEnded, withOperation } from '../operations/operation.js';
 import { withMembers } from '../tables.js';
-import { hasSourceLeft } from './missed-changes.js';
+import { isMergeInDoubt } from './missed-changes.js';
 import { assertNotSplittingOrMerging, type LeadersView, pinSlotCount, slotSize } from './splits.js';
 
 /** The maximum number of concurrent merges per table. */
@@ -102,7 +102,7 @@ function createMerge({ groups }: TableInfo, slot: number, next: number): Merge {
 export function completeFinishedMerges(state: State, view: NodesView): Change | undefined {
   for (const table of state.tables) {
     const done = (table.merges ?? []).filter(
-      (merge) => hasMergedRange(table, merge, view) && hasSourceLeft(merge, view),
+      (merge) => hasMergedRange(table, merge, view) && !isMergeInDoubt(table, merge, view),
     );
     if (done.length > 0) return { putTable: done.reduce(tableAfterMerge, table) };
   }
@@ -118,7 +118,9 @@ export function cancelImpossibleMerge(state: State, view: NodesView, nowMs: numb
     const { merges = [], ...rest } = table;
     const impossible = merges.find(
       (merge) =>
-        hasMergedRange(table, merge, view) && !hasSourceLeft(merge, view) && isServing(merge.guestId, view),
+        hasMergedRange(table, merge, view) &&
+        isMergeInDoubt(table, merge, view) &&
+        isSourceServing(table, merge, view),
     );
     if (impossible === undefined) continue;
     const others = merges.filter((merge) => merge !== impossible);
@@ -136,22 +138,30 @@ export function cancelImpossibleMerge(state: State, view: NodesView, nowMs: numb
   return undefined;
 }
 
-/** Returns whether the group's leader has applied its whole log, which might otherwise hold a step of the merge. */
-function isServing(groupId: number, view: NodesView): boolean {
-  const report = view.leaderOf(groupId)?.report;
-  return report !== undefined && report.appliedIndex === report.lastIndex;
+/**
+ * Returns whether the source has a leader that is not in the middle of the merge. It must have applied its whole log. Its
+ * report may also be older than those of the target's voters, and then still shows the target before the merge.
+ */
+function isSourceServing(table: TableInfo, merge: Merge, view: NodesView): boolean {
+  const leader = view.leaderOf(merge.guestId);
+  if (leader === undefined || leader.report.appliedIndex < leader.report.lastIndex) return false;
+  const target = view.replicaOf(leader.nodeId, merge.groupId);
+  return target === undefined || target.keysOf === mergedRangeOf(table, merge);
 }
 
 /**
  * Returns whether every voter of the target reports the merged key range (in `keysOf`). A voter whose node is
  * down delays completion until the node comes back or is replaced.
  */
-function hasMergedRange(table: TableInfo, { groupId, guestId: sourceId }: Merge, view: NodesView): boolean {
-  const mergedRange = formatInterval(
-    joinIntervals(intervalOfGroup(table, groupId)!, intervalOfGroup(table, sourceId)!),
-  );
+function hasMergedRange(table: TableInfo, merge: Merge, view: NodesView): boolean {
+  const { groupId } = merge;
+  const mergedRange = mergedRangeOf(table, merge);
   const voters = view.leaderOf(groupId)?.report.configuration?.voters;
   return voters?.every(({ nodeId }) => view.replicaOf(nodeId, groupId)?.keysOf === mergedRange) === true;
+}
+
+function mergedRangeOf(table: TableInfo, { groupId, guestId: sourceId }: Merge): string {
+  return formatInterval(joinIntervals(intervalOfGroup(table, groupId)!, intervalOfGroup(table, sourceId)!));
 }
 
 /**

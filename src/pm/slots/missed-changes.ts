@@ -5,15 +5,27 @@
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import type { Merge, ReplicaReport, TableInfo } from '../../cluster/topology.js';
 import { formatInterval } from '../../slot/model/position.js';
-import { intervalOf } from '../../slot/model/table-layout.js';
+import { intervalOf, slotOfGroup } from '../../slot/model/table-layout.js';
 import { PmError } from '../errors.js';
 import type { ReplicasView } from '../replicas/quorum.js';
 
 export type RangesView = Pick<ReplicasView, 'leaderOf' | 'replicaOf' | 'nodesWithReplica'>;
 
-/** Returns whether a replica of the merge's source has given up its keys, or runs a version that does not say. */
-export function hasSourceLeft({ guestId: sourceId }: Merge, view: RangesView): boolean {
-  return view.nodesWithReplica(sourceId).some((nodeId) => !view.replicaOf(nodeId, sourceId)?.ownsKeys);
+/**
+ * Returns true if the merged range does not prove the merge, because the target may have missed the split of the two
+ * slots instead. Only an unsafe recovery can cause that. The doubt ends once a replica of the source no longer reports
+ * that it owns its keys.
+ */
+export function isMergeInDoubt(
+  table: TableInfo,
+  { groupId, guestId: sourceId }: Merge,
+  view: RangesView,
+): boolean {
+  return table.groups[slotOfGroup(table, groupId)!]!.recovery !== undefined && mayOwnKeys(sourceId, view);
+}
+
+function mayOwnKeys(groupId: number, view: RangesView): boolean {
+  return view.nodesWithReplica(groupId).every((nodeId) => view.replicaOf(nodeId, groupId)?.ownsKeys);
 }
 
 /**
@@ -28,7 +40,7 @@ export function reportsOtherRange(
 ): boolean {
   if (!report?.keysOf || report.keysOf === formatInterval(intervalOf(table, slot))) return false;
   const merge = table.merges?.find(({ groupId }) => groupId === report.groupId);
-  return merge ? !hasSourceLeft(merge, view) : !splittingOrMergingGroups(table).has(report.groupId);
+  return merge ? mayOwnKeys(merge.guestId, view) : !splittingOrMergingGroups(table).has(report.groupId);
 }
 
 /**
