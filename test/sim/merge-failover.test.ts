@@ -65,3 +65,15 @@ for (const machines of [1, 3])
         assert.equal(target.status.lastIndex, lastIndex);
       }));
   }
+
+for (const step of ['expectedSource', 'mergeTarget', 'mergeSource'] as const)
+  for (const [role, slot] of [
+    ['target', 0],
+    ['source', 2],
+  ] as const)
+    test(`the leader's replica of the ${role} is quarantined when ${step} is set`, () =>
+      mergeWith(3, 0, step, async ({ sim }) => {
+        const { replicas } = sim.machines[2]!.node!;
+        const { groupId } = sim.placement.topology!.tables[0]!.groups[slot]!;
+        replicas.quarantine(replicas.get(groupId)!, 'cannot merge Raft group into this replica');
+      }));

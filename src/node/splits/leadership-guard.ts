@@ -20,9 +20,10 @@ export class LeadershipGuard {
   }
 
   get isValid(): boolean {
-    return (
-      !this.isClosed() && this.slots.every((slot, at) => slot.isLeader && slot.raft.term === this.terms[at])
-    );
+    // A closed replica, such as a quarantined one, keeps its last Raft role.
+    const stillLeads = (slot: NodeSlot, at: number): boolean =>
+      !slot.isClosed && slot.isLeader && slot.raft.term === this.terms[at];
+    return !this.isClosed() && this.slots.every(stillLeads);
   }
 
   /**

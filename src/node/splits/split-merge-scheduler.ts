@@ -6,8 +6,10 @@
  *
  * An aborted attempt leaves no state in memory. This node or a later leader retries it.
  */
+import { desiredNodeIds } from '../../cluster/group-members.js';
 import type { Cut, Merge } from '../../cluster/topology.js';
 import { type Env, every, type Timer } from '../../runtime/env.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { LeadershipGuard } from './leadership-guard.js';
@@ -18,7 +20,7 @@ import { canSplit, type HostedGroups, isSplit, runSplit } from './splits.js';
 export interface SplitMergeSchedulerDeps {
   readonly env: Env;
   readonly replicas: HostedGroups & { get(groupId: number): NodeSlot | undefined };
-  topology(): Pick<TopologyView, 'changingGroupIds' | 'plannedSplit' | 'plannedMerge'>;
+  topology(): Pick<TopologyView, 'changingGroupIds' | 'locate' | 'plannedSplit' | 'plannedMerge'>;
   /** A member counts as live if it has replied within this time. */
   readonly aliveMs: number;
   readonly haveFollowersApplied: (slot: NodeSlot) => boolean;
@@ -75,8 +77,8 @@ export class SplitMergeScheduler {
   private advanceMerge(slot: NodeSlot, plannedMerge: Merge): void {
     const { replicas } = this.deps;
     const [target, source] = [replicas.get(plannedMerge.groupId), replicas.get(plannedMerge.guestId)];
-    if (source === undefined) return this.transferToNextVoter(slot, plannedMerge);
-    if (target === undefined || isMerged(target, source)) return;
+    if (source === undefined || target === undefined) return this.transferToNextVoter(slot, plannedMerge);
+    if (isMerged(target, source)) return;
     if (target.isLeader && source.isLeader) {
       const clock = { monotonicMs: () => this.deps.env.monotonicMs(), aliveMs: this.deps.aliveMs };
       if (slot === target && canMerge(target, source, clock))
@@ -93,14 +95,21 @@ export class SplitMergeScheduler {
   }
 
   /**
-   * Transfers the leadership of a slot that expects a merge source which no longer has a replica on this
-   * node. Another node may lead both slots, and can then cancel the merge.
+   * Transfers the leadership of a slot if the merge may be waiting for the other slot's replica on this node,
+   * which is missing. Another node may lead both slots, and can then complete or cancel the merge.
    */
-  private transferToNextVoter(slot: NodeSlot, { guestId: sourceId }: Merge): void {
-    if (slot.state.ownership.expectedSource !== sourceId || !this.canStart(slot)) return;
+  private transferToNextVoter(slot: NodeSlot, plannedMerge: Merge): void {
+    if (!this.needsOtherReplica(slot, plannedMerge) || !this.canStart(slot)) return;
     this.backOff([slot], BACKOFF_MS_MAX);
     const next = nextVoterNode(slot);
     if (next !== undefined) slot.transferLeadershipTo(next);
+  }
+
+  private needsOtherReplica({ descriptor, state }: NodeSlot, { groupId, guestId: sourceId }: Merge): boolean {
+    if (descriptor.groupId === groupId) return state.ownership.expectedSource === sourceId;
+    // A target that expects its source keeps its members, so its replica on this node would never be rebuilt.
+    const targetNodeIds = desiredNodeIds(this.deps.topology().locate(groupId)!.group);
+    return state.ownership.isMergingAway || targetNodeIds.includes(nodeIdOf(descriptor.memberId));
   }
 
   private run(
