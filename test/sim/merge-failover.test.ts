@@ -41,6 +41,12 @@ function mergeWith(
   });
 }
 
+function quarantine({ sim }: ScriptedFailover, machine: number, slot: number): void {
+  const { replicas } = sim.machines[machine - 1]!.node!;
+  const { groupId } = sim.placement.topology!.tables[0]!.groups[slot]!;
+  replicas.quarantine(replicas.get(groupId)!, 'cannot merge Raft group into this replica');
+}
+
 for (const machines of [1, 3])
   for (const [side, slot] of Object.entries(MERGED_SLOT)) {
     const name = `machines: ${machines}, source on the ${side}`;
@@ -72,8 +78,11 @@ for (const step of ['expectedSource', 'mergeTarget', 'mergeSource'] as const)
     ['source', 2],
   ] as const)
     test(`the leader's replica of the ${role} is quarantined when ${step} is set`, () =>
-      mergeWith(3, 0, step, async ({ sim }) => {
-        const { replicas } = sim.machines[2]!.node!;
-        const { groupId } = sim.placement.topology!.tables[0]!.groups[slot]!;
-        replicas.quarantine(replicas.get(groupId)!, 'cannot merge Raft group into this replica');
-      }));
+      mergeWith(3, 0, step, async (cluster) => quarantine(cluster, 3, slot)));
+
+for (const other of [1, 2])
+  test(`the leader's replica of the target and machine ${other}'s of the source are quarantined`, () =>
+    mergeWith(3, 0, 'mergeTarget', async (cluster) => {
+      quarantine(cluster, 3, 0);
+      quarantine(cluster, other, 2);
+    }));

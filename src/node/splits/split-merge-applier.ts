@@ -160,7 +160,7 @@ export class SplitMergeApplier {
     const { env } = this.deps;
     if (attempts === 0 || (newReplica.leaderNodeId !== 0 && !newReplica.isLeader)) return;
     if (newReplica.isLeader) {
-      const nextNodeId = newReplica.state.order.isByRange ? nextVoterNode(newReplica) : undefined;
+      const nextNodeId = newReplica.state.order.isByRange ? nextVoterNodes(newReplica)[0] : undefined;
       if (nextNodeId === undefined) return;
       newReplica.transferLeadershipTo(nextNodeId);
     } else newReplica.raft.campaign(env.monotonicMs());
@@ -204,11 +204,11 @@ export class SplitMergeApplier {
   }
 }
 
-/** Returns the next node that has a voter of the slot, in a ring ordered by node id. */
-export function nextVoterNode({ descriptor, status }: NodeSlot): number | undefined {
+/** Returns the other nodes that have a voter of the slot, in a ring that starts here and is ordered by node id. */
+export function nextVoterNodes({ descriptor, status }: NodeSlot): readonly number[] {
   const ownNodeId = nodeIdOf(descriptor.memberId);
   const nodeIds = status.configuration.voters.map(nodeIdOf).filter((nodeId) => nodeId !== ownNodeId);
-  return nodeIds.sort((a, b) => ringDistance(ownNodeId, a) - ringDistance(ownNodeId, b))[0];
+  return nodeIds.sort((a, b) => ringDistance(ownNodeId, a) - ringDistance(ownNodeId, b));
 }
 
 /**

@@ -14,7 +14,7 @@ import type { NodeSlot } from '../node-slot.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { LeadershipGuard } from './leadership-guard.js';
 import { canMerge, isMerged, runMerge } from './merges.js';
-import { nextVoterNode } from './split-merge-applier.js';
+import { nextVoterNodes } from './split-merge-applier.js';
 import { canSplit, type HostedGroups, isSplit, runSplit } from './splits.js';
 
 export interface SplitMergeSchedulerDeps {
@@ -101,8 +101,7 @@ export class SplitMergeScheduler {
   private transferToNextVoter(slot: NodeSlot, plannedMerge: Merge): void {
     if (!this.needsOtherReplica(slot, plannedMerge) || !this.canStart(slot)) return;
     this.backOff([slot], BACKOFF_MS_MAX);
-    const next = nextVoterNode(slot);
-    if (next !== undefined) slot.transferLeadershipTo(next);
+    for (const nodeId of nextVoterNodes(slot)) if (slot.transferLeadershipTo(nodeId)) return;
   }
 
   private needsOtherReplica({ descriptor, state }: NodeSlot, { groupId, guestId: sourceId }: Merge): boolean {
