@@ -89,6 +89,11 @@ test('all nodes restart even though their configured PM address no longer exists
     const { tables } = await cluster.admin(4, (admin) => admin.getCluster());
     return tables.length === 2;
   });
+  // A node lists the tables before the metadata slot has a leader, but cannot change them.
+  await within('the cluster reports no risk', async () => {
+    const { risks } = await cluster.admin(3, (admin) => admin.getCluster());
+    return risks!.length === 0;
+  });
   const created = await cluster.talus(3, 'table', 'create', 'later');
   assert.equal(created.code, 0, created.stderr);
   assert.match(JSON.stringify(await call(3, 'GET', 'key')), /value/);
