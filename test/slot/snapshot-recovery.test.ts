@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { encodeSnapshotRecord } from '../../src/slot/checkpoint/state-switch.js';
+import { StateIds } from '../../src/slot/checkpoint/state-ids.js';
+import { encodeSnapshotRecord, rootSwitchWrites } from '../../src/slot/checkpoint/state-switch.js';
 import {
   type BinlogReplica,
   finishInstalls,
@@ -112,4 +113,17 @@ test('recovery completes after a crash during the pointer update', async () => {
       garbage: [3],
     });
   }
+});
+
+test('an id that only a garbage marker records is not reused after a crash', async () => {
+  const engine = new MemoryEngine();
+  const ids = new StateIds(0);
+  const snapshotId = ids.next();
+  await engine.write(ids.counterWrites(), { sync: true });
+  // The replica applies FLUSHALL while the snapshot arrives, and is not checkpointed before the installation.
+  const flushedId = ids.next();
+  await engine.write(rootSwitchWrites(REPLICA, snapshotId, [flushedId]), { sync: true });
+
+  const restarted = new StateIds((await readStoredStates(engine)).lastStateId);
+  assert.ok(restarted.next() > flushedId);
 });

@@ -1,6 +1,6 @@
 /**
- * Allocates state ids, the key prefixes under which replicas store their data. An id that has rows in the
- * node's storage engine is never reused, even after a crash.
+ * Allocates state ids, the key prefixes under which replicas store their data. An id that has rows or a
+ * garbage marker in the node's storage engine is never reused, even after a crash.
  *
  * A *state* is one version of a replica's data. A replica gets a new state id when all of its data is
  * replaced, for example by a snapshot or FLUSHALL, so that the old rows (key-value pairs) can be deleted in

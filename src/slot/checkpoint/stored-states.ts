@@ -16,7 +16,7 @@ import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { readAllRows } from '../../storage/engine/rows.js';
 import { CORRUPT_VALUE, getManyTolerantly } from '../../storage/values/background-reads.js';
 import { u32 } from '../../util/bytes.js';
-import { pushAll } from '../../util/lists.js';
+import { maxOf, pushAll } from '../../util/lists.js';
 import { metaKey, nodeAreaRange, nodeKey, parseNodeKey } from '../model/key-encoding.js';
 import { decodeMeta, type StateMeta } from '../state/record-codec.js';
 import { decodeSnapshotRecord, rootSwitchWrites } from './state-switch.js';
@@ -76,7 +76,9 @@ export async function readStoredStates(engine: Engine): Promise<StoredStates> {
     byReplica,
     unreadable,
     unreferenced: await readMetas(engine, garbage),
-    lastStateId: counter?.readUInt32BE() ?? 0,
+    // Installing a snapshot marks the replaced states as garbage without advancing the counter. If such an id were
+    // reused, the new state would be collected.
+    lastStateId: maxOf(garbage, counter?.readUInt32BE() ?? 0),
   };
 }
 
