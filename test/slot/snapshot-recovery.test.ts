@@ -127,3 +127,12 @@ test('an id that only a garbage marker records is not reused after a crash', asy
   const restarted = new StateIds((await readStoredStates(engine)).lastStateId);
   assert.ok(restarted.next() > flushedId);
 });
+
+test('a replica whose state has a garbage marker is reported as corrupt', async () => {
+  const engine = await engineWith({ 3: 10 }, 3);
+  await engine.write([{ kind: 'put', key: nodeKey('garbage', 3), value: Buffer.alloc(0) }], { sync: true });
+
+  const { byReplica, unreadable } = await readStoredStates(engine);
+  assert.equal(byReplica.size, 0);
+  assert.match(unreadable!.get(REPLICA)!, /state 3 is marked as garbage/);
+});

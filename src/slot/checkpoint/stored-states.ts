@@ -43,7 +43,7 @@ export interface StoredStates {
   readonly byReplica: ReadonlyMap<number, StoredState>;
   /** Complete states that no pointer refers to. They were either abandoned, or received but not installed. */
   readonly unreferenced: ReadonlyMap<number, StoredState>;
-  /** The replicas whose meta row is lost, each with a description for operators. */
+  /** The replicas whose meta row is lost or whose state is marked as garbage, each with a description for operators. */
   readonly unreadable?: ReadonlyMap<number, string>;
   readonly lastStateId: number;
 }
@@ -62,15 +62,19 @@ export async function readStoredStates(engine: Engine): Promise<StoredStates> {
     engine,
     pointers.map(([, stateId]) => stateId),
   );
+  const garbage = (await readNodeRows(engine, 'garbage')).map(([stateId]) => stateId);
+  const marked = new Set(garbage);
   const byReplica = new Map<number, StoredState>();
   const unreadable = new Map<number, string>();
   for (const [replicaId, stateId, isFromSplit] of pointers) {
     const stored = metas.get(stateId);
     if (stored === undefined)
       unreadable.set(replicaId, `the storage engine is corrupt: state ${stateId} has no readable meta row`);
+    // Earlier releases could reuse a marked id. Some of the state's rows may already have been collected.
+    else if (marked.has(stateId))
+      unreadable.set(replicaId, `the storage engine is corrupt: state ${stateId} is marked as garbage`);
     else byReplica.set(replicaId, isFromSplit ? { ...stored, isFromSplit } : stored);
   }
-  const garbage = (await readNodeRows(engine, 'garbage')).map(([stateId]) => stateId);
   const counter = await engine.get(nodeKey('counter', 0));
   return {
     byReplica,
