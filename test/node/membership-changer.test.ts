@@ -63,7 +63,6 @@ function createHarness(desired: () => readonly MemberId[] | undefined) {
   const settled: number[] = [];
   const changer = new MembershipChanger({
     env,
-    replicas: { all: [slot as unknown as NodeSlot] },
     activeReplicas: { take: () => [slot as unknown as NodeSlot], markActive: () => {} },
     desired,
     aliveMs: 1000,

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import { LeadershipGuard } from '../../src/node/splits/leadership-guard.js';
 import { runMerge } from '../../src/node/splits/merges.js';
+import { pause } from '../../src/runtime/env.js';
 import { type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
 
 const WAIT_MS_MAX = 20_000;
@@ -19,8 +20,9 @@ function mergeWith(
   slot: number,
   step: Step,
   disturb: (cluster: ScriptedFailover, reached: NodeSlot) => Promise<void>,
+  raft = {},
 ): Promise<void> {
-  return withScriptedFailover({ machines, replicas: machines, slots: 2 }, async (cluster) => {
+  return withScriptedFailover({ machines, replicas: machines, slots: 2, raft }, async (cluster) => {
     const { sim } = cluster;
     const { scheduler } = sim;
     const { operations } = sim.placement.pm!.manager;
@@ -86,3 +88,37 @@ for (const other of [1, 2])
       quarantine(cluster, 3, 0);
       quarantine(cluster, other, 2);
     }));
+
+/** The default timeouts, under which a leadership transfer is slower than the start of a rebuild. */
+const DEFAULT_TIMING = { electionTimeoutMs: 1000, heartbeatMs: 100 };
+
+/** Delays the snapshots that a machine receives, as if the slot were large. Resolves when they may proceed. */
+function delaySnapshots(cluster: ScriptedFailover, machine: number, forMs: number): Promise<void> {
+  const { node, proc } = cluster.sim.machines[machine - 1]!;
+  const { checkpointer } = node!;
+  const reserveState = checkpointer.reserveState.bind(checkpointer);
+  const delay = pause(proc!, forMs);
+  checkpointer.reserveState = () => delay.then(reserveState);
+  return cluster.pass(forMs);
+}
+
+for (const step of ['expectedSource', 'mergeTarget'] as const)
+  for (const [target, source] of [
+    [1, 2],
+    [2, 3],
+    [3, 1],
+    [3, 2],
+  ] as const)
+    for (const slow of [target, source])
+      test(`${step} is set, machine ${target} loses the target, ${source} loses the source, and ${slow} rebuilds slowly`, () =>
+        mergeWith(
+          3,
+          0,
+          step,
+          (cluster) => {
+            quarantine(cluster, target, 0);
+            quarantine(cluster, source, 2);
+            return delaySnapshots(cluster, slow, 15_000);
+          },
+          DEFAULT_TIMING,
+        ));

@@ -12,11 +12,24 @@ import { encodeCommand } from './workload.js';
 const WAIT_MS_MAX = 20_000;
 
 export function withScriptedFailover(
-  { slot, ...scenario }: Partial<Scenario> & { readonly slot?: Partial<SlotSettings> },
+  {
+    slot,
+    raft: timing,
+    ...scenario
+  }: Partial<Scenario> & {
+    readonly slot?: Partial<SlotSettings>;
+    readonly raft?: Partial<SlotSettings['raft']>;
+  },
   body: (cluster: ScriptedFailover) => Promise<void>,
 ): Promise<void> {
   const base = FAULT_FREE_SCENARIO.node;
-  const raft = { ...base.slot.raft, memoryBytesMax: 1 << 20, reads: 'lease', heartbeatMs: 20 } as const;
+  const raft = {
+    ...base.slot.raft,
+    memoryBytesMax: 1 << 20,
+    reads: 'lease',
+    heartbeatMs: 20,
+    ...timing,
+  } as const;
   const node = {
     ...base,
     binlog: { ...base.binlog, segmentBytes: 256 * 1024 },

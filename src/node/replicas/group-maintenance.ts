@@ -53,7 +53,6 @@ export class GroupMaintenance {
     const onSettled = (): void => reporter.slotChanged();
     this.membershipChanger = new MembershipChanger({
       env,
-      replicas,
       activeReplicas: replicas.trackActiveReplicas(),
       desired,
       aliveMs,

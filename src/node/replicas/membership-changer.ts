@@ -12,11 +12,9 @@ import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
 import { type MembershipStep, planMembershipStep } from '../topology/membership-plan.js';
 import type { RecentlyActiveReplicas } from './active-replicas.js';
-import type { Replicas } from './replicas.js';
 
 export interface MembershipChangerDeps {
   readonly env: Env;
-  readonly replicas: Pick<Replicas, 'all'>;
   readonly activeReplicas: Pick<RecentlyActiveReplicas, 'take' | 'markActive'>;
   /**
    * Returns a group's desired members, or undefined if the group is unknown or its members have never
@@ -64,15 +62,12 @@ export class MembershipChanger {
   private advanceGroups(): void {
     const previous = this.progress;
     this.progress = new Map();
-    const { replicas, activeReplicas } = this.deps;
-    let mergeSourceIds: ReadonlySet<number | undefined> | undefined;
+    const { activeReplicas } = this.deps;
     for (const slot of activeReplicas.take()) {
       const { groupId } = slot.descriptor;
       const desired = slot.isLeader ? this.deps.desired(groupId) : undefined;
       if (desired === undefined) continue;
-      mergeSourceIds ??= new Set([...replicas.all].map(({ state }) => state.ownership.expectedSource));
-      // Skip both slots of a merge, because their members must not change until the merge is complete.
-      const canChange = !slot.splitMerge.isBusy && !mergeSourceIds.has(groupId);
+      const canChange = !slot.splitMerge.isBusy;
       if (canChange) this.advanceGroup(slot, desired, previous.get(groupId));
       if (!canChange || this.progress.has(groupId)) activeReplicas.markActive(slot);
     }

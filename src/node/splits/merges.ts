@@ -5,10 +5,11 @@
  *
  * 1. Both slots make new cross-slot transactions wait, and the transactions that hold locks finish.
  * 2. Writes to both slots wait until all logged entries are applied. The target then logs which source it
- *    expects, which sets its `expectedSource`. From then on the membership of both groups must not change,
- *    because a target replica cannot merge without a source replica on its node.
- * 3. The source logs a `leave` command that names the target, which sets its `mergeTarget`. The source never
- *    changes after that, and requests for its keys wait.
+ *    expects, which sets its `expectedSource`. From then on the target's members do not change, because
+ *    a target replica cannot merge without a source replica on its node.
+ * 3. If the source's voters are still on the same nodes, it logs a `leave` command that names the target, which
+ *    sets its `mergeTarget`. Its data and members never change after that, and requests for its keys wait.
+ *    Otherwise the target cancels step 2.
  * 4. The target logs the merge. Its `mergeSource` is set until the replica has taken over the data of the
  *    source replica on its node (`node/splits/split-merge-applier.ts`). The waiting requests are then
  *    rerouted.
@@ -46,11 +47,12 @@ export function isMerged({ state }: NodeSlot, source: NodeSlot): boolean {
 /**
  * Returns whether a merge may start. The voters of both groups must be on the same nodes, and all members
  * must be live and caught up, or clients would be blocked for nothing. A merge that has already started
- * continues without members that are down.
+ * continues without members that are down, but waits for a learner of the source to become a voter.
  */
 export function canMerge(slot: NodeSlot, source: NodeSlot, clock: LivenessClock): boolean {
   if (!areMergeable(slot, source)) return false;
-  if (slot.state.ownership.expectedSource !== undefined) return true;
+  if (slot.state.ownership.expectedSource !== undefined)
+    return source.status.configuration.learners.length === 0;
   if (isRebuildingIndexes(slot) || isRebuildingIndexes(source)) return false;
   return areCompatible(slot, source) && [slot, source].every((replica) => areMembersCaughtUp(replica, clock));
 }
@@ -137,8 +139,7 @@ export async function runMerge(
     }
     if (sourceRecords.mergeTarget === undefined) {
       if (!(await leading.waitUntil(areFullyApplied, WRITE_HOLD_MS_MAX))) return;
-      // A leader that did not know about the merge has changed the source's members. Cancel the merge until
-      // both groups are on the same nodes again.
+      // If the source's members have changed, cancel the merge until both groups are on the same nodes again.
       if (!areCompatible(slot, source))
         return void slot.splitMerge.propose({ kind: 'expectMerge', groupId: undefined });
       const target = { groupId: slot.descriptor.groupId, isComplete: false };

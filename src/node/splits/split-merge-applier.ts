@@ -16,6 +16,7 @@ import type { NewSlot } from '../../slot/model/range-records.js';
 import { nodeIdOf, type ReplicaDescriptor, ringDistance } from '../../slot/model/replica-descriptor.js';
 import type { Binlog, RecoveredReplica } from '../../storage/binlog/binlog.js';
 import type { NodeSlot } from '../node-slot.js';
+import type { DegradedReplicas } from '../replicas/degraded-replicas.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { applyMerge, applySplit, type ReassignRowsDeps } from './reassign-rows.js';
 import { isSplit } from './splits.js';
@@ -23,7 +24,7 @@ import { isSplit } from './splits.js';
 /** The part of `Replicas` (`node/replicas/replicas.ts`) that splits and merges use. */
 export interface ReplicaStore {
   readonly all: Iterable<NodeSlot>;
-  readonly degraded: { onRowsMoved(): void };
+  readonly degraded: Pick<DegradedReplicas, 'onRowsMoved' | 'onStuck' | 'onUnstuck'>;
   get(groupId: number): NodeSlot | undefined;
   /**
    * Returns whether the member may be created: it has never existed on this node, and the node has no other
@@ -31,7 +32,6 @@ export interface ReplicaStore {
    */
   mayCreate(groupId: number, memberId: MemberId): boolean;
   create(descriptor: ReplicaDescriptor): Promise<void>;
-  quarantine(slot: NodeSlot, reason: string): void;
   /** Runs `work` in the serial queue for all work that creates or destroys replicas. */
   enqueueWork(work: () => Promise<void>): Promise<void>;
 }
@@ -42,7 +42,7 @@ const CAMPAIGN_ATTEMPTS_MAX = 50;
 /**
  * How long a merge waits for the local source replica to apply `leave`, the log entry with which the source
  * gives up its keys, once the node has no splits left to apply. After that, the source is assumed to have
- * permanently missed the end of its log, and the target replica is quarantined as corrupt.
+ * permanently missed the end of its log, and the target replica is reported as corrupt, so that it is rebuilt.
  */
 const SOURCE_WAIT_MS_MAX = 10_000;
 
@@ -171,20 +171,24 @@ export class SplitMergeApplier {
   private async applyMergeWithRetry(slot: NodeSlot, groupId: number): Promise<void> {
     const { env } = this.deps;
     let deadlineMs = env.monotonicMs() + SOURCE_WAIT_MS_MAX;
+    const { degraded } = this.replicas;
     for (; this.isOpen(slot); await pause(env, RETRY_INTERVAL_MS)) {
       // A snapshot may have skipped the merge.
-      if (slot.state.ownership.mergeSource !== groupId) return;
+      if (slot.state.ownership.mergeSource !== groupId) break;
       const source = this.replicas.get(groupId);
-      if (source?.state.ownership.isMergingAway && (await applyMerge(this.deps, slot, source)))
-        return this.replicas.degraded.onRowsMoved();
+      if (source?.state.ownership.isMergingAway && (await applyMerge(this.deps, slot, source))) {
+        degraded.onRowsMoved();
+        break;
+      }
       // The source may be intact, but waiting for its turn to apply an earlier split.
       if (this.pendingSplits > 0) deadlineMs = env.monotonicMs() + SOURCE_WAIT_MS_MAX;
       if (env.monotonicMs() < deadlineMs) continue;
-      return this.replicas.quarantine(
+      degraded.onStuck(
         slot,
         `cannot merge Raft group ${groupId} into this replica, because this node does not have all of that group's data`,
       );
     }
+    degraded.onUnstuck(slot);
   }
 
   /**
