@@ -5,6 +5,7 @@ import type { NodeSlot } from '../../src/node/node-slot.js';
 import { LeadershipGuard } from '../../src/node/splits/leadership-guard.js';
 import { runMerge } from '../../src/node/splits/merges.js';
 import { pause } from '../../src/runtime/env.js';
+import { slotOfKey } from '../../src/slot/model/table-layout.js';
 import { type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
 
 const WAIT_MS_MAX = 20_000;
@@ -20,9 +21,9 @@ function mergeWith(
   slot: number,
   step: Step,
   disturb: (cluster: ScriptedFailover, reached: NodeSlot) => Promise<void>,
-  raft = {},
+  scenario: Parameters<typeof withScriptedFailover>[0] = {},
 ): Promise<void> {
-  return withScriptedFailover({ machines, replicas: machines, slots: 2, raft }, async (cluster) => {
+  return withScriptedFailover({ machines, replicas: machines, slots: 2, ...scenario }, async (cluster) => {
     const { sim } = cluster;
     const { scheduler } = sim;
     const { operations } = sim.placement.pm!.manager;
@@ -90,7 +91,7 @@ for (const other of [1, 2])
     }));
 
 /** The default timeouts, under which a leadership transfer is slower than the start of a rebuild. */
-const DEFAULT_TIMING = { electionTimeoutMs: 1000, heartbeatMs: 100 };
+const DEFAULT_TIMING = { raft: { electionTimeoutMs: 1000, heartbeatMs: 100 } };
 
 /** Delays the snapshots that a machine receives, as if the slot were large. Resolves when they may proceed. */
 function delaySnapshots(cluster: ScriptedFailover, machine: number, forMs: number): Promise<void> {
@@ -122,3 +123,68 @@ for (const step of ['expectedSource', 'mergeTarget'] as const)
           },
           DEFAULT_TIMING,
         ));
+
+/** Longer than a target waits for its source. */
+const STUCK_AFTER_MS = 12_000;
+
+function replicaOf({ sim }: ScriptedFailover, machine: number, slot: number): NodeSlot | undefined {
+  const { groupId } = sim.placement.topology!.tables[0]!.groups[slot]!;
+  return sim.machines[machine - 1]!.node!.replicas.get(groupId);
+}
+
+/** Makes machine 1's target miss its source, and keeps PM from replacing it by stopping machine 2. */
+async function withStuckTarget(cluster: ScriptedFailover, body: () => Promise<void>): Promise<void> {
+  const { sim } = cluster;
+  quarantine(cluster, 1, 2);
+  await cluster.pass(1000);
+  sim.stopMachine(sim.machines[1]!, 'kill');
+  await cluster.pass(STUCK_AFTER_MS);
+  assert.notEqual(replicaOf(cluster, 1, 0)!.state.ownership.mergeSource, undefined);
+  await body();
+  sim.machines[1]!.boot();
+}
+
+function keyOfTarget({ sim }: ScriptedFailover): string {
+  return KEYS.find((key) => slotOfKey(sim.placement.topology!.tables[0]!, Buffer.from(key)) === 0)!;
+}
+
+test('a target that is stuck at the merge keeps voting, and leaves follower reads to the leader', () =>
+  mergeWith(3, 0, 'mergeTarget', (cluster) =>
+    withStuckTarget(cluster, async () => {
+      const key = keyOfTarget(cluster);
+      assert.deepEqual(await cluster.connect().run(`SET ${key} ${key}`), ['OK']);
+      assert.deepEqual(await cluster.connect().run('READONLY', `GET ${key}`), ['OK', key]);
+    }),
+  ));
+
+test('a target that is stuck at the merge is quarantined when it can accept no more entries', () =>
+  mergeWith(3, 0, 'mergeTarget', (cluster) =>
+    withStuckTarget(cluster, async () => {
+      const client = cluster.connect();
+      for (let writes = 0; writes < 100 && replicaOf(cluster, 1, 0) !== undefined; writes++) {
+        client.send(`SET {${keyOfTarget(cluster)}}large ${'x'.repeat(40_000)}`);
+        await cluster.pass(100);
+      }
+      assert.equal(replicaOf(cluster, 1, 0), undefined);
+    }),
+  ));
+
+// The order in which the restarted node elects its two leaders varies with the delay.
+for (const delayMs of [100, 300, 500, 700])
+  test(`the only replica's node is replaced when expectedSource is set, and restarts ${delayMs} ms later`, () =>
+    mergeWith(
+      3,
+      0,
+      'expectedSource',
+      async (cluster, target) => {
+        const { sim } = cluster;
+        const machine = sim.machines.find(({ nodeId }) => nodeId === target.leaderNodeId)!;
+        sim.stopMachine(machine, 'kill');
+        await cluster.pass(6000);
+        const replacing = sim.placement.pm!.manager.nodeChanges.replace(`node-${machine.number}`, '');
+        await sim.scheduler.settle(replacing, WAIT_MS_MAX * 1000, 'the replacement');
+        await cluster.pass(delayMs);
+        machine.boot();
+      },
+      { ...DEFAULT_TIMING, replicas: 1 },
+    ));

@@ -83,9 +83,12 @@ export class DegradedReplicas implements CorruptionListener {
     else this.replicas.quarantine(slot, error.message);
   }
 
-  /** Called repeatedly while the replica cannot apply its next entry. The only copy has no quorum to preserve. */
+  /**
+   * Called repeatedly while the replica cannot apply its next entry. It is kept only while it can help peers to commit.
+   * Otherwise it would keep a leader in office that cannot commit, which prevents an unsafe recovery.
+   */
   onStuck(slot: NodeSlot, reason: string): void {
-    if (slot.unreadable.isOnlyCopy) return this.replicas.quarantine(slot, reason);
+    if (slot.unreadable.isOnlyCopy || slot.raft.isOverloaded) return this.replicas.quarantine(slot, reason);
     if (slot.isClosed || this.errors.has(slot)) return;
     const error = new Error(reason);
     this.stuck.set(slot, error);
@@ -94,6 +97,11 @@ export class DegradedReplicas implements CorruptionListener {
 
   onUnstuck(slot: NodeSlot): void {
     if (this.errors.get(slot) === this.stuck.get(slot)) this.errors.delete(slot);
+    this.stuck.delete(slot);
+  }
+
+  isStuck(slot: NodeSlot): boolean {
+    return this.stuck.has(slot);
   }
 
   /**

@@ -7,6 +7,7 @@
  * keys of the source slot to the target slot, and the emptied source replica is removed when the topology
  * drops its slot.
  */
+import { stuckCause } from '../../cluster/degraded.js';
 import type { Cut } from '../../cluster/topology.js';
 import type { MemberId } from '../../raft/message.js';
 import { type Env, pause } from '../../runtime/env.js';
@@ -182,11 +183,7 @@ export class SplitMergeApplier {
       }
       // The source may be intact, but waiting for its turn to apply an earlier split.
       if (this.pendingSplits > 0) deadlineMs = env.monotonicMs() + SOURCE_WAIT_MS_MAX;
-      if (env.monotonicMs() < deadlineMs) continue;
-      degraded.onStuck(
-        slot,
-        `cannot merge Raft group ${groupId} into this replica, because this node does not have all of that group's data`,
-      );
+      if (env.monotonicMs() >= deadlineMs) degraded.onStuck(slot, stuckCause(groupId));
     }
     degraded.onUnstuck(slot);
   }

@@ -11,6 +11,7 @@ import type { Cut, Merge } from '../../cluster/topology.js';
 import { type Env, every, type Timer } from '../../runtime/env.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
+import type { Replicas } from '../replicas/replicas.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { LeadershipGuard } from './leadership-guard.js';
 import { canMerge, isMerged, runMerge } from './merges.js';
@@ -19,7 +20,7 @@ import { canSplit, type HostedGroups, isSplit, runSplit } from './splits.js';
 
 export interface SplitMergeSchedulerDeps {
   readonly env: Env;
-  readonly replicas: HostedGroups & { get(groupId: number): NodeSlot | undefined };
+  readonly replicas: HostedGroups & Pick<Replicas, 'get' | 'hasReplica'>;
   topology(): Pick<TopologyView, 'changingGroupIds' | 'locate' | 'plannedSplit' | 'plannedMerge'>;
   /** A member counts as live if it has replied within this time. */
   readonly aliveMs: number;
@@ -77,6 +78,8 @@ export class SplitMergeScheduler {
   private advanceMerge(slot: NodeSlot, plannedMerge: Merge): void {
     const { replicas } = this.deps;
     const [target, source] = [replicas.get(plannedMerge.groupId), replicas.get(plannedMerge.guestId)];
+    if (slot === target && this.hasSourceMovedAway(target, plannedMerge))
+      return this.cancelExpectation(target);
     if (source === undefined || target === undefined) return this.transferToNextVoter(slot, plannedMerge);
     if (isMerged(target, source)) return;
     if (target.isLeader && source.isLeader) {
@@ -92,6 +95,23 @@ export class SplitMergeScheduler {
       this.backOff([source], BACKOFF_MS_MAX);
       source.transferLeadershipTo(target.leaderNodeId);
     }
+  }
+
+  /**
+   * Returns whether the expected source is leaving all of the target's nodes, so that no node could lead both slots. It
+   * cannot have logged `leave`, because it has removed its member on this node.
+   */
+  private hasSourceMovedAway({ state, status }: NodeSlot, { guestId: sourceId }: Merge): boolean {
+    if (state.ownership.expectedSource !== sourceId || this.deps.replicas.hasReplica(sourceId)) return false;
+    const sourceNodeIds = desiredNodeIds(this.deps.topology().locate(sourceId)!.group);
+    return !status.configuration.voters.some((voter) => sourceNodeIds.includes(nodeIdOf(voter)));
+  }
+
+  /** Lets the target's members change again, so that it can follow its source. */
+  private cancelExpectation(target: NodeSlot): void {
+    if (!this.canStart(target) || !target.splitMerge.isStable) return;
+    this.backOff([target], BACKOFF_MS_MAX);
+    target.splitMerge.propose({ kind: 'expectMerge', groupId: undefined });
   }
 
   /**

@@ -8,7 +8,7 @@
  * a last resort the desired members.
  */
 
-import { isDegraded } from '../../cluster/degraded.js';
+import { isDegraded, isStuck } from '../../cluster/degraded.js';
 import { desiredMembers, hasMember } from '../../cluster/group-members.js';
 import type {
   CorruptMember,
@@ -107,7 +107,9 @@ export function survivingReplicas(group: GroupInfo, view: ReplicasView): readonl
   // because the group may never have had an entry.
   return reportedReplicas(group, view).filter(
     ({ member, report }) =>
-      hasUsableReplica(group, member.nodeId, view) && (report.lastIndex > 0 || hasMember(voters, member)),
+      hasUsableReplica(group, member.nodeId, view) &&
+      !isStuck(view.getCorruption(member.nodeId, group.groupId)?.why ?? '') &&
+      (report.lastIndex > 0 || hasMember(voters, member)),
   );
 }
 
