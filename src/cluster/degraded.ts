@@ -14,18 +14,6 @@ export function isDegraded(reason: string): boolean {
   return reason.startsWith(PREFIX);
 }
 
-/** The cause that a merge's target reports if its node lacks the source's data. PM recognizes it too. */
-const STUCK_PREFIX = 'cannot merge Raft group ';
-
-export function stuckCause(sourceId: number): string {
-  return `${STUCK_PREFIX}${sourceId} into this replica, because this node does not have all of that group's data`;
-}
-
-/** Returns whether the replica still votes, but can never serve. */
-export function isStuck(reason: string): boolean {
-  return reason.startsWith(degradedReason(STUCK_PREFIX));
-}
-
 /** The only copy of some data is corrupt, so a retry on another node cannot succeed. */
 export class DataLoss extends Error {
   override readonly name = 'DataLoss';

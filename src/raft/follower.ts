@@ -173,7 +173,7 @@ export class Follower {
    * Returns true if applying has fallen far behind. The follower then ignores appends as a form of
    * backpressure: the leader's in-flight window fills up, and the leader probes again later.
    */
-  isOverloaded(): boolean {
+  private isOverloaded(): boolean {
     const { log, settings } = this.state;
     return log.unappliedBytes > settings.memoryBytesMax + settings.inflightBytesMax;
   }

@@ -90,11 +90,6 @@ export class Raft implements RaftCore {
     return this.role.kind;
   }
 
-  /** True if this member is a follower that accepts no entries until it has applied earlier ones. */
-  get isOverloaded(): boolean {
-    return this.role.kind === 'follower' && this.role.isOverloaded();
-  }
-
   get term(): Term {
     return this.state.term;
   }

@@ -5,7 +5,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { degradedReason, stuckCause } from '../../src/cluster/degraded.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupMember, ReplicaReport } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
@@ -90,17 +89,6 @@ test('the most up-to-date survivor is chosen by last term, then by last index', 
     givenUp: [member(3), member(4), member(5)],
   });
   assert.deepEqual(group!.members, [member(2), member(1, 1)], 'the others come back as new members');
-});
-
-test('a degraded replica can be the survivor, unless it is stuck at a merge', () => {
-  const view = viewOf([true, true, false, false, false].map((alive) => ({ alive, last: [4, 900] })));
-  const survivorIf = (cause: string): number => {
-    const corruption = { groupId: GROUP, incarnation: 0, why: degradedReason(cause) };
-    const getCorruption = (nodeId: number) => (nodeId === 1 ? corruption : undefined);
-    return planUnsafeRecovery(stateOf(5), 'default', 0, { ...view, getCorruption }).survivorNodeId;
-  };
-  assert.equal(survivorIf('checksum mismatch'), 1);
-  assert.equal(survivorIf(stuckCause(8)), 2);
 });
 
 test('if the chosen survivor is lost before it leads, a remaining voter without a quorum is chosen instead', () => {

@@ -5,7 +5,6 @@ import type { NodeSlot } from '../../src/node/node-slot.js';
 import { LeadershipGuard } from '../../src/node/splits/leadership-guard.js';
 import { runMerge } from '../../src/node/splits/merges.js';
 import { pause } from '../../src/runtime/env.js';
-import { slotOfKey } from '../../src/slot/model/table-layout.js';
 import { type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
 
 const WAIT_MS_MAX = 20_000;
@@ -109,65 +108,37 @@ for (const step of ['expectedSource', 'mergeTarget'] as const)
     [2, 3],
     [3, 1],
     [3, 2],
-  ] as const)
-    for (const slow of [target, source])
-      test(`${step} is set, machine ${target} loses the target, ${source} loses the source, and ${slow} rebuilds slowly`, () =>
-        mergeWith(
-          3,
-          0,
-          step,
-          (cluster) => {
-            quarantine(cluster, target, 0);
-            quarantine(cluster, source, 2);
-            return delaySnapshots(cluster, slow, 15_000);
-          },
-          DEFAULT_TIMING,
-        ));
+  ] as const) {
+    const name = `${step} is set, machine ${target} loses the target and ${source} the source`;
+    const loseBoth = (cluster: ScriptedFailover, slowMachine: number, forMs: number): Promise<void> => {
+      quarantine(cluster, target, 0);
+      quarantine(cluster, source, 2);
+      return delaySnapshots(cluster, slowMachine, forMs);
+    };
 
-/** Longer than a target waits for its source. */
-const STUCK_AFTER_MS = 12_000;
+    test(`${name}, which is rebuilt slowly`, () =>
+      mergeWith(3, 0, step, (cluster) => loseBoth(cluster, source, 15_000), DEFAULT_TIMING));
 
-function replicaOf({ sim }: ScriptedFailover, machine: number, slot: number): NodeSlot | undefined {
-  const { groupId } = sim.placement.topology!.tables[0]!.groups[slot]!;
-  return sim.machines[machine - 1]!.node!.replicas.get(groupId);
-}
-
-/** Makes machine 1's target miss its source, and keeps PM from replacing it by stopping machine 2. */
-async function withStuckTarget(cluster: ScriptedFailover, body: () => Promise<void>): Promise<void> {
-  const { sim } = cluster;
-  quarantine(cluster, 1, 2);
-  await cluster.pass(1000);
-  sim.stopMachine(sim.machines[1]!, 'kill');
-  await cluster.pass(STUCK_AFTER_MS);
-  assert.notEqual(replicaOf(cluster, 1, 0)!.state.ownership.mergeSource, undefined);
-  await body();
-  sim.machines[1]!.boot();
-}
-
-function keyOfTarget({ sim }: ScriptedFailover): string {
-  return KEYS.find((key) => slotOfKey(sim.placement.topology!.tables[0]!, Buffer.from(key)) === 0)!;
-}
-
-test('a target that is stuck at the merge keeps voting, and leaves follower reads to the leader', () =>
-  mergeWith(3, 0, 'mergeTarget', (cluster) =>
-    withStuckTarget(cluster, async () => {
-      const key = keyOfTarget(cluster);
-      assert.deepEqual(await cluster.connect().run(`SET ${key} ${key}`), ['OK']);
-      assert.deepEqual(await cluster.connect().run('READONLY', `GET ${key}`), ['OK', key]);
-    }),
-  ));
-
-test('a target that is stuck at the merge is quarantined when it can accept no more entries', () =>
-  mergeWith(3, 0, 'mergeTarget', (cluster) =>
-    withStuckTarget(cluster, async () => {
-      const client = cluster.connect();
-      for (let writes = 0; writes < 100 && replicaOf(cluster, 1, 0) !== undefined; writes++) {
-        client.send(`SET {${keyOfTarget(cluster)}}large ${'x'.repeat(40_000)}`);
-        await cluster.pass(100);
-      }
-      assert.equal(replicaOf(cluster, 1, 0), undefined);
-    }),
-  ));
+    // Only one machine has both halves, so the slot needs a recovery unless the merge was cancelled in time.
+    test(`${name}, and a slow rebuild of the target costs no keys`, () =>
+      mergeWith(
+        3,
+        0,
+        step,
+        async (cluster) => {
+          const { scheduler, placement } = cluster.sim;
+          await loseBoth(cluster, target, 30_000);
+          const { groupId } = placement.topology!.tables[0]!.groups[0]!;
+          if (cluster.sim.replicasOf(groupId).some(({ isLeader }) => isLeader)) return;
+          await scheduler.settle(
+            placement.pm!.manager.slotRecovery.recover('default', 0, false),
+            WAIT_MS_MAX * 1000,
+            'the recovery',
+          );
+        },
+        DEFAULT_TIMING,
+      ));
+  }
 
 // The order in which the restarted node elects its two leaders varies with the delay.
 for (const delayMs of [100, 300, 500, 700])

@@ -4,7 +4,6 @@
  * A replica that cannot read some values is *degraded*. Its log and its vote are intact, so unlike a quarantined
  * replica it stays in its group, which may need it for a quorum. It gives up its leadership and is reported as corrupt,
  * and the placement manager replaces it when that is safe. If it is the only copy, it keeps serving its other keys.
- * A replica that is stuck at a merge, because its node lacks the source's data, is degraded too.
  */
 import { degradedReason } from '../../cluster/degraded.js';
 import type { CorruptMember } from '../../cluster/topology.js';
@@ -29,7 +28,6 @@ export class DegradedReplicas implements CorruptionListener {
   private readonly errors = new Map<NodeSlot, Error>();
   /** The errors that the value log has attributed to a row. */
   private readonly attributed = new WeakSet<Error>();
-  private readonly stuck = new WeakMap<NodeSlot, Error>();
   /** The unreadable rows, by their physical keys. */
   private readonly rows = new Map<string, Error>();
 
@@ -81,27 +79,6 @@ export class DegradedReplicas implements CorruptionListener {
     if (slot.isClosed || this.attributed.has(error)) return;
     if (slot.unreadable.isOnlyCopy) this.add(slot, error);
     else this.replicas.quarantine(slot, error.message);
-  }
-
-  /**
-   * Called repeatedly while the replica cannot apply its next entry. It is kept only while it can help peers to commit.
-   * Otherwise it would keep a leader in office that cannot commit, which prevents an unsafe recovery.
-   */
-  onStuck(slot: NodeSlot, reason: string): void {
-    if (slot.unreadable.isOnlyCopy || slot.raft.isOverloaded) return this.replicas.quarantine(slot, reason);
-    if (slot.isClosed || this.errors.has(slot)) return;
-    const error = new Error(reason);
-    this.stuck.set(slot, error);
-    this.add(slot, error);
-  }
-
-  onUnstuck(slot: NodeSlot): void {
-    if (this.errors.get(slot) === this.stuck.get(slot)) this.errors.delete(slot);
-    this.stuck.delete(slot);
-  }
-
-  isStuck(slot: NodeSlot): boolean {
-    return this.stuck.has(slot);
   }
 
   /**

@@ -320,14 +320,11 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     if (body.kind === 'step' && body.command.kind === 'isOpen' && request.kind === 'write')
       return this.deps.distTxns().checkTxnStatus(groupId, request, body.command.txnId, expectedTerm);
     const slot = this.byGroup.get(groupId);
-    if (slot === undefined || (request.allowFollowerRead && this.isFallingBehind(slot)))
+    // A follower without disk space falls behind, so other replicas must serve the reads.
+    const isLagging = request.allowFollowerRead && this.diskPressure.localSpace >= DISK_CRITICAL;
+    if (slot === undefined || (isLagging && !slot.isLeader))
       request.done({ kind: 'rejected', reason: 'notLeader' });
     else slot.execute(request, expectedTerm);
-  }
-
-  /** Other replicas must serve the reads of a follower that has no disk space or is stuck at a merge. */
-  private isFallingBehind(slot: NodeSlot): boolean {
-    return !slot.isLeader && (this.diskPressure.localSpace >= DISK_CRITICAL || this.degraded.isStuck(slot));
   }
 
   queryAcks(groupId: number, question: AckQuery): void {

@@ -7,7 +7,6 @@
  * keys of the source slot to the target slot, and the emptied source replica is removed when the topology
  * drops its slot.
  */
-import { stuckCause } from '../../cluster/degraded.js';
 import type { Cut } from '../../cluster/topology.js';
 import type { MemberId } from '../../raft/message.js';
 import { type Env, pause } from '../../runtime/env.js';
@@ -17,7 +16,6 @@ import type { NewSlot } from '../../slot/model/range-records.js';
 import { nodeIdOf, type ReplicaDescriptor, ringDistance } from '../../slot/model/replica-descriptor.js';
 import type { Binlog, RecoveredReplica } from '../../storage/binlog/binlog.js';
 import type { NodeSlot } from '../node-slot.js';
-import type { DegradedReplicas } from '../replicas/degraded-replicas.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { applyMerge, applySplit, type ReassignRowsDeps } from './reassign-rows.js';
 import { isSplit } from './splits.js';
@@ -25,7 +23,7 @@ import { isSplit } from './splits.js';
 /** The part of `Replicas` (`node/replicas/replicas.ts`) that splits and merges use. */
 export interface ReplicaStore {
   readonly all: Iterable<NodeSlot>;
-  readonly degraded: Pick<DegradedReplicas, 'onRowsMoved' | 'onStuck' | 'onUnstuck'>;
+  readonly degraded: { onRowsMoved(): void };
   get(groupId: number): NodeSlot | undefined;
   /**
    * Returns whether the member may be created: it has never existed on this node, and the node has no other
@@ -33,6 +31,7 @@ export interface ReplicaStore {
    */
   mayCreate(groupId: number, memberId: MemberId): boolean;
   create(descriptor: ReplicaDescriptor): Promise<void>;
+  quarantine(slot: NodeSlot, reason: string): void;
   /** Runs `work` in the serial queue for all work that creates or destroys replicas. */
   enqueueWork(work: () => Promise<void>): Promise<void>;
 }
@@ -43,7 +42,7 @@ const CAMPAIGN_ATTEMPTS_MAX = 50;
 /**
  * How long a merge waits for the local source replica to apply `leave`, the log entry with which the source
  * gives up its keys, once the node has no splits left to apply. After that, the source is assumed to have
- * permanently missed the end of its log, and the target replica is reported as corrupt, so that it is rebuilt.
+ * permanently missed the end of its log, and the target replica is quarantined as corrupt.
  */
 const SOURCE_WAIT_MS_MAX = 10_000;
 
@@ -172,20 +171,20 @@ export class SplitMergeApplier {
   private async applyMergeWithRetry(slot: NodeSlot, groupId: number): Promise<void> {
     const { env } = this.deps;
     let deadlineMs = env.monotonicMs() + SOURCE_WAIT_MS_MAX;
-    const { degraded } = this.replicas;
     for (; this.isOpen(slot); await pause(env, RETRY_INTERVAL_MS)) {
       // A snapshot may have skipped the merge.
-      if (slot.state.ownership.mergeSource !== groupId) break;
+      if (slot.state.ownership.mergeSource !== groupId) return;
       const source = this.replicas.get(groupId);
-      if (source?.state.ownership.isMergingAway && (await applyMerge(this.deps, slot, source))) {
-        degraded.onRowsMoved();
-        break;
-      }
+      if (source?.state.ownership.isMergingAway && (await applyMerge(this.deps, slot, source)))
+        return this.replicas.degraded.onRowsMoved();
       // The source may be intact, but waiting for its turn to apply an earlier split.
       if (this.pendingSplits > 0) deadlineMs = env.monotonicMs() + SOURCE_WAIT_MS_MAX;
-      if (env.monotonicMs() >= deadlineMs) degraded.onStuck(slot, stuckCause(groupId));
+      if (env.monotonicMs() < deadlineMs) continue;
+      return this.replicas.quarantine(
+        slot,
+        `cannot merge Raft group ${groupId} into this replica, because this node does not have all of that group's data`,
+      );
     }
-    degraded.onUnstuck(slot);
   }
 
   /**

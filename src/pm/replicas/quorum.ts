@@ -8,7 +8,7 @@
  * a last resort the desired members.
  */
 
-import { isDegraded, isStuck } from '../../cluster/degraded.js';
+import { isDegraded } from '../../cluster/degraded.js';
 import { desiredMembers, hasMember } from '../../cluster/group-members.js';
 import type {
   CorruptMember,
@@ -65,7 +65,9 @@ export function quorumStatus(group: GroupInfo, view: ReplicasView): QuorumStatus
   const isForcedSingleVoter =
     recovery !== undefined && hasUsableReplica(group, recovery.survivor.nodeId, view);
   const canVote = (member: GroupMember): boolean =>
-    !isAbandoned(group, member) && hasUsableReplica(group, member.nodeId, view);
+    !isAbandoned(group, member) &&
+    hasUsableReplica(group, member.nodeId, view) &&
+    !isAwaitingRebuild(group, member, view);
   const voterSets = ({ voters, votersOutgoing = [] }: ReportedConfiguration): readonly GroupMember[][] =>
     [voters, votersOutgoing].map((set) =>
       set.filter((member) => !isForcedSingleVoter || !isAbandoned(group, member)),
@@ -107,9 +109,7 @@ export function survivingReplicas(group: GroupInfo, view: ReplicasView): readonl
   // because the group may never have had an entry.
   return reportedReplicas(group, view).filter(
     ({ member, report }) =>
-      hasUsableReplica(group, member.nodeId, view) &&
-      !isStuck(view.getCorruption(member.nodeId, group.groupId)?.why ?? '') &&
-      (report.lastIndex > 0 || hasMember(voters, member)),
+      hasUsableReplica(group, member.nodeId, view) && (report.lastIndex > 0 || hasMember(voters, member)),
   );
 }
 
@@ -126,6 +126,21 @@ export function allMembers(configuration: ReportedConfiguration): readonly Group
 function hasUsableReplica({ groupId }: GroupInfo, nodeId: number, view: ReplicasView): boolean {
   const corruption = view.getCorruption(nodeId, groupId);
   return view.isAlive(nodeId) && (corruption === undefined || isDegraded(corruption.why));
+}
+
+/**
+ * Returns whether the member is quarantined and PM has chosen its replacement. Nodes report corruption only for desired
+ * members, but the old member remains a voter until the group has committed its removal.
+ */
+function isAwaitingRebuild(
+  group: GroupInfo,
+  { nodeId, incarnation }: GroupMember,
+  view: ReplicasView,
+): boolean {
+  return (
+    view.replicaOf(nodeId, group.groupId) === undefined &&
+    desiredMembers(group).some((member) => member.nodeId === nodeId && member.incarnation > incarnation)
+  );
 }
 
 /**
