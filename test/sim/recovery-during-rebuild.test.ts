@@ -1,7 +1,8 @@
-/** Tests unsafe recovery of a slot that loses its quorum after PM has begun to replace a quarantined replica. */
+/** Tests unsafe recovery of a slot that loses its quorum while a quarantined voter is being replaced or moved. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { desiredMembers } from '../../src/cluster/group-members.js';
+import { desiredMembers, hasMember } from '../../src/cluster/group-members.js';
+import { replicationRisks } from '../../src/pm/health/risks.js';
 import { withScriptedFailover } from './scripted-failover.js';
 
 const WAIT_MS_MAX = 30_000;
@@ -11,27 +12,43 @@ const raft = { electionTimeoutMs: 1000, heartbeatMs: 100 };
 const expectedFault = 'cannot merge Raft group into this replica';
 
 for (const replicas of [2, 3])
-  test(`a slot with ${replicas} replicas is recovered from its only intact one`, () =>
-    withScriptedFailover({ machines: replicas, replicas, raft }, async (cluster) => {
-      const { sim } = cluster;
-      const group = () => sim.placement.topology!.tables[0]!.groups[0]!;
-      await cluster.lead(1);
-      await cluster.connect().run('SET key value');
+  for (const isDrained of [false, true])
+    test(`a slot with ${replicas} replicas is recovered from its only intact one${isDrained ? ' during a drain' : ''}`, () =>
+      withScriptedFailover({ machines: replicas + 1, replicas, raft }, async (cluster) => {
+        const { sim } = cluster;
+        const { scheduler } = sim;
+        const { manager } = sim.placement.pm!;
+        const group = () => sim.placement.topology!.tables[0]!.groups[0]!;
+        await cluster.connect().run('SET key value');
+        const { groupId } = group();
+        const [corrupt, failed] = sim.machines
+          .filter(({ node }) => node!.replicas.get(groupId)?.isLeader === false)
+          .reverse();
+        const { nodeId, number, node } = corrupt!;
+        const member = desiredMembers(group()).find((candidate) => candidate.nodeId === nodeId)!;
+        const isDesired = (): boolean => hasMember(desiredMembers(group()), member);
 
-      const { nodeId, node } = sim.machines[1]!;
-      node!.replicas.quarantine(node!.replicas.get(group().groupId)!, expectedFault);
-      if (replicas === 3) sim.stopMachine(sim.machines[2]!, 'drop');
-      await cluster.pass(WAIT_MS_MAX);
-      assert.ok(desiredMembers(group()).find((member) => member.nodeId === nodeId)!.incarnation > 0);
-      assert.deepEqual(cluster.leaders, []);
+        if (isDrained) {
+          manager.operations.drain(`node-${number}`).catch((reason) => scheduler.fail(reason));
+          assert.ok(await scheduler.runUntil(scheduler.nowUs + WAIT_MS_MAX * 1000, () => !isDesired()));
+        }
+        node!.replicas.quarantine(node!.replicas.get(groupId)!, expectedFault);
+        if (failed !== undefined) sim.stopMachine(failed, 'drop');
+        await cluster.pass(WAIT_MS_MAX);
+        assert.ok(!isDesired());
+        assert.deepEqual(cluster.leaders, []);
+        const [risk] = replicationRisks(manager.state(), manager.nodeRegistry);
+        assert.match(risk!.text, /quorum lost .* has a corrupt replica/);
 
-      const recovery = sim.placement.pm!.manager.slotRecovery.recover('default', 0, false);
-      await sim.scheduler.settle(recovery, WAIT_MS_MAX * 1000, 'the recovery');
-      await sim.wait('two voters', WAIT_MS_MAX, () => {
-        const voters = sim
-          .replicasOf(group().groupId)
-          .map(({ status }) => status.configuration.voters.length);
-        return voters.join() === '2,2';
-      });
-      assert.deepEqual(await cluster.connect().run('GET key', 'SET key other'), ['value', 'OK']);
-    }));
+        await scheduler.settle(
+          manager.slotRecovery.recover('default', 0, false),
+          WAIT_MS_MAX * 1000,
+          'the recovery',
+        );
+        await sim.wait('a second voter', WAIT_MS_MAX, () =>
+          cluster.leaders.some(({ status }) => status.configuration.voters.length > 1),
+        );
+        if (failed !== undefined) failed.boot();
+        await cluster.pass(WAIT_MS_MAX);
+        assert.deepEqual(await cluster.connect().run('GET key', 'SET key other'), ['value', 'OK']);
+      }));

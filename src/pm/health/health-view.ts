@@ -77,6 +77,10 @@ export class HealthView implements ReplicasView {
     return this.registry.replicaOf(nodeId, groupId);
   }
 
+  hasReportedInSession(nodeId: number): boolean {
+    return this.registry.hasReportedInSession(nodeId);
+  }
+
   getCorruption(nodeId: number, groupId: number): CorruptMember | undefined {
     return this.registry.getCorruption(nodeId, groupId);
   }

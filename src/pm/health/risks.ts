@@ -9,7 +9,12 @@ import { userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, GroupMember, NodeInfo, TableInfo } from '../../cluster/topology.js';
 import { plural } from '../../util/plural.js';
 import type { State } from '../model.js';
-import { quorumStatus, type ReplicasView, survivingReplicas } from '../replicas/quorum.js';
+import {
+  isLostBeforeRemoval,
+  quorumStatus,
+  type ReplicasView,
+  survivingReplicas,
+} from '../replicas/quorum.js';
 import { recoveryAdvice } from '../replicas/recovery-advice.js';
 import { targetReplicaCount } from '../replicas/replica-count.js';
 import type { HealthView } from './health-view.js';
@@ -118,14 +123,15 @@ export function isUnderReplicated(group: GroupInfo, view: RiskView): boolean {
  * that the slot's leader reports, or undefined if there is no leader.
  */
 function checkReplica(
-  { groupId }: GroupInfo,
+  group: GroupInfo,
   member: GroupMember,
   voters: readonly GroupMember[] | undefined,
   view: RiskView,
 ): readonly MissingReplica[] {
+  const { groupId } = group;
   const { nodeId } = member;
   if (!view.isAlive(nodeId)) return [{ nodeId, missingReason: 'is down' }];
-  if (view.getCorruption(nodeId, groupId) !== undefined)
+  if (view.getCorruption(nodeId, groupId) !== undefined || isLostBeforeRemoval(group, member, view))
     return [{ nodeId, missingReason: 'has a corrupt replica' }];
   const leader = view.leaderOf(groupId);
   if (leader === undefined || voters === undefined) return [];

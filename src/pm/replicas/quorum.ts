@@ -30,6 +30,7 @@ const NO_MEMBERS: ReportedConfiguration = { voters: [], learners: [], joint: fal
 /** The last reported state of nodes and replicas, including the nodes that are now down. */
 export interface ReplicasView {
   isAlive(nodeId: number): boolean;
+  hasReportedInSession?(nodeId: number): boolean;
   leaderOf(groupId: number): LeaderView | undefined;
   replicaOf(nodeId: number, groupId: number): ReplicaReport | undefined;
   getCorruption(nodeId: number, groupId: number): CorruptMember | undefined;
@@ -67,7 +68,7 @@ export function quorumStatus(group: GroupInfo, view: ReplicasView): QuorumStatus
   const canVote = (member: GroupMember): boolean =>
     !isAbandoned(group, member) &&
     hasUsableReplica(group, member.nodeId, view) &&
-    !isAwaitingRebuild(group, member, view);
+    !isLostBeforeRemoval(group, member, view);
   const voterSets = ({ voters, votersOutgoing = [] }: ReportedConfiguration): readonly GroupMember[][] =>
     [voters, votersOutgoing].map((set) =>
       set.filter((member) => !isForcedSingleVoter || !isAbandoned(group, member)),
@@ -129,17 +130,14 @@ function hasUsableReplica({ groupId }: GroupInfo, nodeId: number, view: Replicas
 }
 
 /**
- * Returns whether the member is quarantined and PM has chosen its replacement. Nodes report corruption only for desired
- * members, but the old member remains a voter until the group has committed its removal.
+ * Returns whether a member that is being replaced or moved no longer runs. Nodes report corruption only for desired
+ * members, but a quarantined member remains a voter until the group has committed its removal.
  */
-function isAwaitingRebuild(
-  group: GroupInfo,
-  { nodeId, incarnation }: GroupMember,
-  view: ReplicasView,
-): boolean {
+export function isLostBeforeRemoval(group: GroupInfo, member: GroupMember, view: ReplicasView): boolean {
   return (
-    view.replicaOf(nodeId, group.groupId) === undefined &&
-    desiredMembers(group).some((member) => member.nodeId === nodeId && member.incarnation > incarnation)
+    view.replicaOf(member.nodeId, group.groupId) === undefined &&
+    view.hasReportedInSession?.(member.nodeId) !== false &&
+    !hasMember(desiredMembers(group), member)
   );
 }
 
