@@ -11,7 +11,6 @@ import type { Cut, Merge } from '../../cluster/topology.js';
 import { type Env, every, type Timer } from '../../runtime/env.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
-import type { Replicas } from '../replicas/replicas.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { LeadershipGuard } from './leadership-guard.js';
 import { canMerge, isMerged, runMerge } from './merges.js';
@@ -20,7 +19,11 @@ import { canSplit, type HostedGroups, isSplit, runSplit } from './splits.js';
 
 export interface SplitMergeSchedulerDeps {
   readonly env: Env;
-  readonly replicas: HostedGroups & Pick<Replicas, 'get' | 'hasReplica'>;
+  readonly replicas: HostedGroups & {
+    get(groupId: number): NodeSlot | undefined;
+    /** Unlike `get`, includes a quarantined replica. */
+    hasReplica(groupId: number): boolean;
+  };
   topology(): Pick<TopologyView, 'changingGroupIds' | 'locate' | 'plannedSplit' | 'plannedMerge'>;
   /** A member counts as live if it has replied within this time. */
   readonly aliveMs: number;
