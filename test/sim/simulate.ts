@@ -297,7 +297,12 @@ async function drainQueues(sim: SimCluster, queues: QueueWorkload): Promise<void
     const next = (): NextAction => (isEmpty ? undefined : queues.drain(kind, ended));
     const client = new SimClient(790, 1, sim, sim.rng(790), UNPIPELINED, next);
     client.start();
-    await sim.wait(`each ${kind} to be emptied`, HEAL_MS_MAX, () => client.ended);
+    // The backlog can be long, so the limit applies to each value. The loop ends because no value is delivered twice.
+    while (!client.ended) {
+      const before = queues.deliveredCount;
+      const hasProgressed = (): boolean => client.ended || queues.deliveredCount > before;
+      await sim.wait(`the next value of a ${kind}`, HEAL_MS_MAX, hasProgressed);
+    }
   }
   queues.check();
   sim.counted('queue values delivered', queues.deliveredCount);
