@@ -9,6 +9,8 @@
  */
 export const GROWTH_MAX = 0.1;
 const HALF_SECONDS_MIN = 180;
+/** Spans several garbage collections. */
+const COLLECTION_WINDOW_SECONDS = 300;
 
 export interface Sample {
   readonly atSeconds: number;
@@ -28,4 +30,17 @@ export function relativeGrowth(samples: readonly Sample[]): number {
     mean(({ atSeconds, value }) => (atSeconds - x) * (value - y)) /
     mean(({ atSeconds }) => (atSeconds - x) ** 2);
   return y === 0 ? 0 : (slope * lengthSeconds) / y;
+}
+
+/**
+ * Estimates the live part of a garbage-collected memory as its minimum in a trailing window. The rest depends on
+ * how often V8 collects, which changes with the CPU load, and it can hide a leak as well as resemble one.
+ */
+export function withoutGarbage(samples: readonly Sample[]): Sample[] {
+  return samples.map(({ atSeconds: end }) => {
+    const window = samples.filter(
+      ({ atSeconds }) => atSeconds <= end && atSeconds > end - COLLECTION_WINDOW_SECONDS,
+    );
+    return { atSeconds: end, value: Math.min(...window.map(({ value }) => value)) };
+  });
 }

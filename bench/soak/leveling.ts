@@ -1,6 +1,6 @@
 /** Decides whether a resource has leveled off in the steady phase, which follows the last restart. */
 import type { Verdict } from '../report.js';
-import { GROWTH_MAX, relativeGrowth, type Sample } from './growth.js';
+import { GROWTH_MAX, relativeGrowth, type Sample, withoutGarbage } from './growth.js';
 import { MIB, type SoakOptions } from './options.js';
 import { VALUE_BYTES } from './schemas.js';
 import { SHARES } from './workload.js';
@@ -29,12 +29,13 @@ export interface SteadyPhase {
 export function judgeLeveling(
   samples: readonly Sample[],
   phase: SteadyPhase,
+  includesGarbage = false,
 ): { verdict: Verdict; text: string } {
   const valid = samples.filter(({ value }) => value > 0);
   if (valid.length === 0) return { verdict: 'fail', text: 'not measured' };
   if (phase.seconds < phase.neededSeconds) return { verdict: 'skipped', text: 'too short' };
   if (valid.length < (COVERAGE_MIN * phase.seconds) / phase.sampleSeconds)
     return { verdict: 'fail', text: 'too few samples' };
-  const growth = relativeGrowth(valid);
+  const growth = relativeGrowth(includesGarbage ? withoutGarbage(valid) : valid);
   return { verdict: growth <= GROWTH_MAX ? 'pass' : 'fail', text: `${(100 * growth).toFixed(1)} %` };
 }

@@ -9,7 +9,14 @@ import type { Sample } from './growth.js';
 import { judgeLeveling, steadySecondsNeeded } from './leveling.js';
 import { MIB } from './options.js';
 import { renderSvg } from './plot.js';
-import { METRICS, type Metric, measureMachine, measureProcess, type Usage } from './resources.js';
+import {
+  METRICS,
+  METRICS_WITH_GARBAGE,
+  type Metric,
+  measureMachine,
+  measureProcess,
+  type Usage,
+} from './resources.js';
 
 const SAMPLE_SECONDS_MIN = 5;
 /** A long run samples less often, so that each process has about this many samples at most. */
@@ -85,7 +92,7 @@ export class Monitor {
       const cells = names.map((name) => {
         if (name === BACKUP && !(metric in measureProcess(process.pid))) return '';
         const samples = this.samples(name, metric, steadyFrom);
-        const { verdict, text } = judgeLeveling(samples, phase);
+        const { verdict, text } = judgeLeveling(samples, phase, METRICS_WITH_GARBAGE.has(metric));
         if (verdict !== 'skipped')
           report.check(`growth of ${metric} on ${name}: ${text}`, verdict === 'pass');
         return `${samples.at(-1)?.value.toFixed(0)} (${text})`;

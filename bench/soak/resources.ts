@@ -20,6 +20,8 @@ export const METRICS = [
   { name: 'evicted', unit: 'keys', mustBeFlat: false },
 ] as const;
 export type Metric = (typeof METRICS)[number]['name'];
+/** These gauges also count objects that V8 has not collected yet. */
+export const METRICS_WITH_GARBAGE: ReadonlySet<Metric> = new Set(['heap', 'external']);
 export type Usage = Readonly<Partial<Record<Metric, number>>>;
 
 export function measureProcess(pid: number): Usage {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GROWTH_MAX, relativeGrowth, type Sample } from '../../bench/soak/growth.js';
+import { GROWTH_MAX, relativeGrowth, type Sample, withoutGarbage } from '../../bench/soak/growth.js';
 import { seededRandom } from '../../src/runtime/random.js';
 
 const SECONDS = 3600;
@@ -37,6 +37,16 @@ test('stepwise growth that is compacted at irregular intervals does not count as
 
 test('a leak under a sawtooth is detected', () => {
   assert.ok(relativeGrowth(samplesOf((at) => sawtooth(at) + at / 60)) > GROWTH_MAX);
+});
+
+test('rarer garbage collections do not count as a leak, and more frequent ones do not hide a leak', () => {
+  const garbage = (atSeconds: number, peak: number): number => (peak * (atSeconds % 45)) / 45;
+  const rarer = samplesOf((at) => 35 + garbage(at, at / 60));
+  assert.ok(relativeGrowth(rarer) > GROWTH_MAX);
+  assert.ok(relativeGrowth(withoutGarbage(rarer)) <= GROWTH_MAX);
+  const leaking = samplesOf((at) => 35 + at / 300 + garbage(at, 64 - at / 150));
+  assert.ok(relativeGrowth(leaking) <= GROWTH_MAX);
+  assert.ok(relativeGrowth(withoutGarbage(leaking)) > GROWTH_MAX);
 });
 
 test('a falling series has a negative rise, and a short run gives no result', () => {
