@@ -33,8 +33,8 @@ export function relativeGrowth(samples: readonly Sample[]): number {
 }
 
 /**
- * Estimates the live part of a garbage-collected memory as its minimum in a trailing window. The rest depends on
- * how often V8 collects, which changes with the CPU load, and it can hide a leak as well as resemble one.
+ * Estimates live memory by replacing each sample with the minimum over a trailing window. The amount of
+ * uncollected garbage depends on how often V8 collects, so it can hide a leak or look like one.
  */
 export function withoutGarbage(samples: readonly Sample[]): Sample[] {
   return samples.map(({ atSeconds: end }) => {

@@ -1,4 +1,4 @@
-/** Replays a seed whose queues take longer to empty than a stalled cluster is given to recover. */
+/** Replays a seed whose queues take more than 30 seconds to empty, although every pop succeeds. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { simulate } from './simulate.js';
