@@ -38,7 +38,7 @@ for (const replicas of [2, 3])
         assert.ok(!isDesired());
         assert.deepEqual(cluster.leaders, []);
         const [risk] = replicationRisks(manager.state(), manager.nodeRegistry);
-        assert.match(risk!.text, /quorum lost .* has a corrupt replica/);
+        assert.match(risk!.text, /quorum lost .* no longer has a usable replica/);
 
         await scheduler.settle(
           manager.slotRecovery.recover('default', 0, false),

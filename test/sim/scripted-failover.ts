@@ -1,4 +1,4 @@
-/** Test fixture: a simulated cluster whose leaders a test places and fails by hand. Clients use machine 1. */
+/** Test fixture: a simulated cluster whose leaders a test places and fails by hand. Clients use machine 1 by default. */
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import type { SlotSettings } from '../../src/slot/slot-deps.js';
 import { areOperationsDone } from './admin-operations.js';
@@ -54,11 +54,11 @@ export interface ScriptedClient {
 export class ScriptedFailover {
   constructor(readonly sim: SimCluster) {}
 
-  connect(): ScriptedClient {
+  connect(machine = 1): ScriptedClient {
     const received: unknown[] = [];
     const pushes: unknown[] = [];
     let expected = 0;
-    const connection = this.sim.connect(1, {
+    const connection = this.sim.connect(machine, {
       reply: (reply) => void (reply.kind === 'push' ? pushes : received).push(plain(reply)),
       closed: () => {},
     })!;

@@ -10,6 +10,7 @@ import type { GroupInfo, GroupMember, NodeInfo, TableInfo } from '../../cluster/
 import { plural } from '../../util/plural.js';
 import type { State } from '../model.js';
 import {
+  failedMembers,
   isLostBeforeRemoval,
   quorumStatus,
   type ReplicasView,
@@ -56,6 +57,7 @@ export interface Risk {
 type MissingReason =
   | 'is down'
   | 'has a corrupt replica'
+  | 'no longer has a usable replica'
   | 'is unreachable from the leader'
   | 'is still receiving its replica'
   | 'is lagging behind the leader';
@@ -131,8 +133,10 @@ function checkReplica(
   const { groupId } = group;
   const { nodeId } = member;
   if (!view.isAlive(nodeId)) return [{ nodeId, missingReason: 'is down' }];
-  if (view.getCorruption(nodeId, groupId) !== undefined || isLostBeforeRemoval(group, member, view))
+  if (view.getCorruption(nodeId, groupId) !== undefined)
     return [{ nodeId, missingReason: 'has a corrupt replica' }];
+  if (isLostBeforeRemoval(group, member, view))
+    return [{ nodeId, missingReason: 'no longer has a usable replica' }];
   const leader = view.leaderOf(groupId);
   if (leader === undefined || voters === undefined) return [];
   if (view.arePartitioned?.(leader.nodeId, nodeId))
@@ -221,7 +225,10 @@ function diagnoseSlot(table: TableInfo, group: GroupInfo, view: RiskView): SlotP
   const { voters, liveVoters, hasMajority } = quorumStatus(group, view);
   const hasLeader = view.leaderOf(group.groupId) !== undefined;
   if (!hasLeader && !hasMajority) {
-    const missing = voters.flatMap((member) => checkReplica(group, member, undefined, view));
+    const byNode = new Map(
+      [...failedMembers(group, view), ...voters].map((member) => [member.nodeId, member]),
+    );
+    const missing = [...byNode.values()].flatMap((member) => checkReplica(group, member, undefined, view));
     missing.sort((a, b) => a.nodeId - b.nodeId);
     const isRecoverable = survivingReplicas(group, view).length > 0;
     return {

@@ -119,6 +119,18 @@ export function isRecoverable(group: GroupInfo, view: ReplicasView): boolean {
   return !quorumStatus(group, view).hasMajority && survivingReplicas(group, view).length > 0;
 }
 
+/**
+ * Returns the voters that cannot vote, and the desired members that are down. The latter may have
+ * become voters in a configuration that no live replica has seen.
+ */
+export function failedMembers(group: GroupInfo, view: ReplicasView): readonly GroupMember[] {
+  const { voters, liveVoters } = quorumStatus(group, view);
+  const down = desiredMembers(group).filter(
+    (member) => !view.isAlive(member.nodeId) && !hasMember(voters, member),
+  );
+  return [...voters.filter((voter) => !liveVoters.includes(voter)), ...down];
+}
+
 export function allMembers(configuration: ReportedConfiguration): readonly GroupMember[] {
   const { voters, votersOutgoing = [], learners } = configuration;
   return [...voters, ...votersOutgoing, ...learners];
@@ -155,16 +167,16 @@ export function rejectIfQuorumLost(
     const slot = groups.findIndex((group) => isAffected(group) && isRecoverable(group, view));
     if (slot < 0) continue;
     const { voters, liveVoters } = quorumStatus(groups[slot]!, view);
-    const unavailable = voters.filter((voter) => !liveVoters.includes(voter));
+    const failed = failedMembers(groups[slot]!, view);
     const reason = `slot ${slot} of table ${name} has lost quorum (${liveVoters.length} of ${plural(voters.length, 'replica')} available)`;
-    const help = `restart ${formatNodeNames(unavailable, nodes)}; if that is impossible, ${recoveryAdvice(name, nodes, view)}`;
+    const help = `restart ${formatNodeNames(failed, nodes)}; if that is impossible, ${recoveryAdvice(name, nodes, view)}`;
     throw new PmError('FAILED_PRECONDITION', `${reason}: ${help}`);
   }
 }
 
 export function formatNodeNames(members: readonly GroupMember[], nodes: readonly NodeInfo[]): string {
-  const names = members.map(
-    ({ nodeId }) => nodes.find((node) => node.nodeId === nodeId)?.name ?? 'an unknown node',
+  const names = [...new Set(members.map(({ nodeId }) => nodeId))].map(
+    (nodeId) => nodes.find((node) => node.nodeId === nodeId)?.name ?? 'an unknown node',
   );
   return [...names.slice(0, -2), names.slice(-2).join(' or ')].join(', ');
 }

@@ -29,6 +29,7 @@ import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
 import { withMembers } from '../tables.js';
 import {
   allMembers,
+  failedMembers,
   quorumStatus,
   type ReplicasView,
   type ReportedReplica,
@@ -156,9 +157,9 @@ function mostUpToDateReplica(
 }
 
 /**
- * Returns the members to abandon: the failed voters, and the failed members in the survivor's own
- * configuration. Other live replicas are not abandoned, so that one of them can take over if the survivor
- * fails before it becomes the leader. The group removes them once it has proved that it works without them.
+ * Returns the members to abandon: the failed voters and desired members, and the failed members in the
+ * survivor's own configuration. Other live replicas are not abandoned, so that one of them can take over if the
+ * survivor fails before it becomes the leader. The group removes them once it has proved that it works without them.
  */
 function membersToAbandon(
   group: GroupInfo,
@@ -169,7 +170,7 @@ function membersToAbandon(
   const givenUp = [...(group.recovery?.givenUp ?? [])];
   const surviving = survivingReplicas(group, view).map(({ member }) => member);
   const reported = report.configuration === undefined ? [] : allMembers(report.configuration);
-  for (const member of [...voters, ...reported])
+  for (const member of [...voters, ...failedMembers(group, view), ...reported])
     if (!hasMember([...surviving, ...givenUp], member)) givenUp.push(member);
   return givenUp;
 }
@@ -202,6 +203,9 @@ function describeDataLoss(
   );
   if (committed > lastIndex)
     return `acknowledged writes in at least ${plural(committed - lastIndex, 'log entry', 'log entries')} exist only on the failed replicas and are lost`;
+  // A PM that started after the failure does not know how far the survivor was behind.
+  if (failedMembers(group, view).every(({ nodeId }) => view.replicaOf(nodeId, group.groupId) === undefined))
+    return 'PM has no report from the failed replicas, so any number of acknowledged writes may be lost';
   return 'writes that were acknowledged in the last second before the failure may be lost';
 }
 

@@ -232,7 +232,9 @@ function votersOfNewSlot(
     !desiredNodeIds(original).includes(nodeId);
   const newGroup = { groupId: rightId, birthNodeIds: [] };
   const { voters } = quorumStatus(newGroup, view);
-  return voters.some(isAbandoned) && isRecoverable(newGroup, view) ? voters : undefined;
+  // As a desired member, a live voter counts even if it has yet to create its replica.
+  const canNeverElect = voters.some(isAbandoned) && isRecoverable({ ...newGroup, members: voters }, view);
+  return canNeverElect ? voters : undefined;
 }
 
 function reject(reason: string): never {
