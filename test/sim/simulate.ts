@@ -62,6 +62,7 @@ const IDLE_MS_MAX = 10_000;
 const READ_ATTEMPTS_MAX = 20;
 const FINAL_CLIENT: ClientSettings = { pipeline: 16, thinkUsMax: 2000 };
 const UNPIPELINED: ClientSettings = { pipeline: 1, thinkUsMax: 20_000 };
+const DRAIN_BATCH_VALUES = 200;
 const WAITERS = 5;
 const COUNTED_KEYS = 40;
 /** Shorter than a client's reply timeout. */
@@ -297,11 +298,11 @@ async function drainQueues(sim: SimCluster, queues: QueueWorkload): Promise<void
     const next = (): NextAction => (isEmpty ? undefined : queues.drain(kind, ended));
     const client = new SimClient(790, 1, sim, sim.rng(790), UNPIPELINED, next);
     client.start();
-    // The backlog can be long, so the limit applies to each value. The loop ends because no value is delivered twice.
+    // The backlog can be long, so the limit applies to each batch. The loop ends because no value is delivered twice.
     while (!client.ended) {
-      const before = queues.deliveredCount;
-      const hasProgressed = (): boolean => client.ended || queues.deliveredCount > before;
-      await sim.wait(`the next value of a ${kind}`, HEAL_MS_MAX, hasProgressed);
+      const target = queues.deliveredCount + DRAIN_BATCH_VALUES;
+      const hasProgressed = (): boolean => client.ended || queues.deliveredCount >= target;
+      await sim.wait(`the next values of each ${kind}`, HEAL_MS_MAX, hasProgressed);
     }
   }
   queues.check();
