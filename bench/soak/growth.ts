@@ -33,14 +33,14 @@ export function relativeGrowth(samples: readonly Sample[]): number {
 }
 
 /**
- * Estimates live memory by replacing each sample with the minimum over a trailing window. The amount of
+ * Estimates live memory by replacing each sample with the minimum over a centered window. The amount of
  * uncollected garbage depends on how often V8 collects, so it can hide a leak or look like one.
  */
 export function withoutGarbage(samples: readonly Sample[]): Sample[] {
-  return samples.map(({ atSeconds: end }) => {
+  return samples.map(({ atSeconds: center }) => {
     const window = samples.filter(
-      ({ atSeconds }) => atSeconds <= end && atSeconds > end - COLLECTION_WINDOW_SECONDS,
+      ({ atSeconds }) => Math.abs(atSeconds - center) <= COLLECTION_WINDOW_SECONDS / 2,
     );
-    return { atSeconds: end, value: Math.min(...window.map(({ value }) => value)) };
+    return { atSeconds: center, value: Math.min(...window.map(({ value }) => value)) };
   });
 }
