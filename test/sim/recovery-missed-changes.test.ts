@@ -7,9 +7,25 @@ import { type ScriptedFailover, withScriptedFailover } from './scripted-failover
 
 const WAIT_MS_MAX = 30_000;
 const KEYS = [...'abcdefghijklmnopqrstuvwxyz'];
+/** The simulator fails on any other reason for a quarantine. */
+const EXPECTED_FAULT = 'cannot merge Raft group into this replica';
 
 const tableOf = ({ sim }: ScriptedFailover) =>
   sim.placement.topology!.tables.find(({ name }) => name === 'default')!;
+
+const nameOf = ({ sim }: ScriptedFailover, id: number) =>
+  sim.placement.topology!.nodes.find(({ nodeId }) => nodeId === id)!.name;
+
+function move(cluster: ScriptedFailover, from: number, to: number) {
+  const { placement, scheduler } = cluster.sim;
+  const started = placement.pm!.manager.operations.move(
+    'default',
+    0,
+    nameOf(cluster, from),
+    nameOf(cluster, to),
+  );
+  return scheduler.settle(started, WAIT_MS_MAX * 1000, 'the move');
+}
 
 function recover({ sim }: ScriptedFailover, slot: number) {
   sim.isHistoryRewritten = true;
@@ -22,7 +38,6 @@ for (const areOldMembersDown of [false, true])
     withScriptedFailover({ machines: 5, replicas: 3 }, async (cluster) => {
       const { sim } = cluster;
       const manager = () => sim.placement.pm!.manager;
-      const nameOf = (id: number) => sim.placement.topology!.nodes.find(({ nodeId }) => nodeId === id)!.name;
       await cluster.settle();
       const hostIds = desiredNodeIds(tableOf(cluster).groups[0]!);
       const [survivor, ...oldMembers] = sim.machines.filter(({ nodeId }) => hostIds.includes(nodeId));
@@ -32,8 +47,7 @@ for (const areOldMembersDown of [false, true])
       sim.stopMachine(survivor!, 'kill');
       await cluster.pass(1000);
       for (const [at, { nodeId }] of oldMembers.entries()) {
-        const move = manager().operations.move('default', 0, nameOf(nodeId), nameOf(newMembers[at]!.nodeId));
-        await sim.scheduler.settle(move, WAIT_MS_MAX * 1000, 'the move');
+        await move(cluster, nodeId, newMembers[at]!.nodeId);
         await cluster.pass(10_000);
       }
 
@@ -45,7 +59,7 @@ for (const areOldMembersDown of [false, true])
       await cluster.pass(20_000);
       const [risk] = replicationRisks(manager().state(), manager().nodeRegistry);
       for (const { nodeId } of failed)
-        assert.ok(risk!.text.includes(`${nameOf(nodeId)} (${nodeId}) is down`), risk!.text);
+        assert.ok(risk!.text.includes(`${nameOf(cluster, nodeId)} (${nodeId}) is down`), risk!.text);
 
       assert.match((await recover(cluster, 0)).text, /any number of acknowledged writes may be lost/);
       await cluster.pass(10_000);
@@ -55,6 +69,46 @@ for (const areOldMembersDown of [false, true])
       assert.equal(cluster.leaders.length, 1);
       assert.deepEqual(await cluster.connect(survivor!.number).run('GET key'), ['new']);
     }));
+
+test('a recovery abandons a voter that the survivor never saw and that was being moved away', () =>
+  withScriptedFailover({ machines: 6, replicas: 3 }, async (cluster) => {
+    const { sim } = cluster;
+    await cluster.settle();
+    const desired = () => desiredNodeIds(tableOf(cluster).groups[0]!);
+    const [survivor, ...oldMembers] = sim.machines.filter(({ nodeId }) => desired().includes(nodeId));
+    const spares = sim.machines.filter(({ nodeId }) => !desired().includes(nodeId));
+    const [leaving, , arriving] = spares;
+    await cluster.connect().run('SET key old');
+    await cluster.pass(500);
+    sim.stopMachine(survivor!, 'kill');
+    await cluster.pass(1000);
+    for (const [at, { nodeId }] of oldMembers.entries()) {
+      await move(cluster, nodeId, spares[at]!.nodeId);
+      await cluster.pass(10_000);
+    }
+    for (const slot of cluster.leaders) slot.transferLeadershipTo(leaving!.nodeId);
+    await cluster.pass(WAIT_MS_MAX);
+    await move(cluster, leaving!.nodeId, arriving!.nodeId);
+    await sim.wait('the third move', WAIT_MS_MAX, () => desired().includes(arriving!.nodeId));
+
+    for (const machine of [...oldMembers, ...spares]) sim.stopMachine(machine, 'kill');
+    sim.placement.crash();
+    sim.placement.start();
+    survivor!.boot();
+    await cluster.pass(20_000);
+    await recover(cluster, 0);
+    await cluster.pass(10_000);
+    const client = cluster.connect(survivor!.number);
+    assert.deepEqual(await client.run('SET key new'), ['OK']);
+
+    // Without PM, the returning nodes do not learn of the recovery, and elect a leader of their own.
+    sim.placement.crash();
+    for (const machine of spares) machine.boot();
+    await cluster.pass(10_000);
+    sim.placement.start();
+    await cluster.pass(20_000);
+    assert.deepEqual(await client.run('GET key'), ['new']);
+  }));
 
 for (const changes of [1, 2])
   test(`both slots are available after a recovery at step ${changes} of a split that a quarantined voter missed`, () =>
@@ -76,8 +130,7 @@ for (const changes of [1, 2])
         );
       }
       const { replicas } = corrupt!.node!;
-      // The simulator tolerates quarantines only with this reason.
-      replicas.quarantine(replicas.get(groupId)!, 'cannot merge Raft group into this replica');
+      replicas.quarantine(replicas.get(groupId)!, EXPECTED_FAULT);
       sim.stopMachine(failed!, 'kill');
       await cluster.pass(10_000);
 
@@ -85,3 +138,34 @@ for (const changes of [1, 2])
       await sim.wait('two leaders', 2 * WAIT_MS_MAX, () => cluster.leaders.length === 2);
       assert.deepEqual(await cluster.connect().run(...KEYS.map((key) => `GET ${key}`)), KEYS);
     }));
+
+for (const replicas of [2, 3])
+  for (const isRestarted of [false, true])
+    test(`the new slot of a split is recovered if one of ${replicas} voters is quarantined before its first election${isRestarted ? ' and restarts' : ''}`, () =>
+      withScriptedFailover({ machines: replicas, replicas, by: 'range' }, async (cluster) => {
+        const { sim } = cluster;
+        const { scheduler } = sim;
+        const [survivor, corrupt, failed] = sim.machines;
+        await cluster.connect().run(...KEYS.map((key) => `SET ${key} ${key}`));
+        await cluster.lead(1);
+        const split = sim.placement.pm!.manager.operations.splitSlot('default', 0, { key: 'm' });
+        split.catch((reason) => scheduler.fail(reason));
+        const isApplied = () =>
+          [survivor!, corrupt!].every(({ node }) => [...node!.replicas.all].length === 2);
+        assert.ok(await scheduler.runUntil(scheduler.nowUs + WAIT_MS_MAX * 1000, isApplied));
+        const host = corrupt!.node!.replicas;
+        for (const replica of [...host.all]) host.quarantine(replica, EXPECTED_FAULT);
+        if (failed !== undefined) sim.stopMachine(failed, 'kill');
+        await cluster.pass(10_000);
+        if (isRestarted) {
+          sim.stopMachine(corrupt!, 'kill');
+          corrupt!.boot();
+          await cluster.pass(10_000);
+        }
+
+        for (const slot of [0, 1]) {
+          await recover(cluster, slot);
+          await cluster.pass(10_000);
+        }
+        assert.deepEqual(await cluster.connect().run(...KEYS.map((key) => `GET ${key}`)), KEYS);
+      }));

@@ -192,9 +192,14 @@ export class CorruptReplicas {
     const lost: CorruptMember[] = [];
     for (const groupId of this.retired.groupIds) {
       const group = view.locate(groupId)?.group;
-      const member = group && desiredMemberIds(group).find((candidate) => nodeIdOf(candidate) === nodeId);
+      const corrupt = this.get(groupId);
+      // The new slot of a pending split has no desired members yet.
+      const member =
+        corrupt !== undefined && view.splitCreating(groupId) !== undefined
+          ? corrupt.descriptor.memberId
+          : group && desiredMemberIds(group).find((candidate) => nodeIdOf(candidate) === nodeId);
       if (member === undefined || !this.retired.has(groupId, member)) continue;
-      const reason = this.get(groupId)?.reason ?? "the replica's descriptor is missing from the binlog";
+      const reason = corrupt?.reason ?? "the replica's descriptor is missing from the binlog";
       lost.push({ groupId, incarnation: incarnationOf(member), why: reason });
     }
     return lost;

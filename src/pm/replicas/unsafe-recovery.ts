@@ -15,7 +15,7 @@
  */
 
 import { FIRST_LEVEL, UNSAFE_RECOVERY_LEVEL } from '../../cluster/features.js';
-import { desiredNodeIds, hasMember } from '../../cluster/group-members.js';
+import { desiredMembers, desiredNodeIds, hasMember } from '../../cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../cluster/topology.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
@@ -113,7 +113,7 @@ export function planUnsafeRecovery(
   if (survivor === undefined) return reject('cannot be recovered: no live node has a usable replica');
   const { nodeId } = survivor.member;
   const others = desiredNodeIds(group).filter((id) => id !== nodeId && view.isAlive(id));
-  const givenUp = membersToAbandon(group, survivor, voters, view);
+  const givenUp = membersToAbandon(state, group, survivor, voters, view);
   invariant(!hasMember(givenUp, survivor.member), 'the surviving replica must not be abandoned', {
     groupId: group.groupId,
     survivor: survivor.member,
@@ -162,6 +162,7 @@ function mostUpToDateReplica(
  * survivor fails before it becomes the leader. The group removes them once it has proved that it works without them.
  */
 function membersToAbandon(
+  state: State,
   group: GroupInfo,
   { report }: ReportedReplica,
   voters: readonly GroupMember[],
@@ -170,9 +171,30 @@ function membersToAbandon(
   const givenUp = [...(group.recovery?.givenUp ?? [])];
   const surviving = survivingReplicas(group, view).map(({ member }) => member);
   const reported = report.configuration === undefined ? [] : allMembers(report.configuration);
-  for (const member of [...voters, ...failedMembers(group, view), ...reported])
+  const unseen = possibleUnseenMembers(state, group, reported, view);
+  for (const member of [...voters, ...failedMembers(group, view), ...reported, ...unseen])
     if (!hasMember([...surviving, ...givenUp], member)) givenUp.push(member);
   return givenUp;
+}
+
+/**
+ * A member that was added after the survivor's configuration (`known`) and is no longer desired may still be a
+ * voter. Only its incarnation can be inferred, so this returns that incarnation on every node that is down.
+ */
+function possibleUnseenMembers(
+  { nodes }: State,
+  group: GroupInfo,
+  known: readonly GroupMember[],
+  view: ReplicasView,
+): readonly GroupMember[] {
+  const incarnationsOf = (members: readonly GroupMember[]) => members.map(({ incarnation }) => incarnation);
+  const desired = new Set(incarnationsOf(desiredMembers(group)));
+  const down = nodes.filter(({ nodeId }) => !view.isAlive(nodeId));
+  const members: GroupMember[] = [];
+  const first = maxOf(incarnationsOf(known), 0) + 1;
+  for (let incarnation = first; incarnation < (group.nextIncarnation ?? 1); incarnation++)
+    if (!desired.has(incarnation)) members.push(...down.map(({ nodeId }) => ({ nodeId, incarnation })));
+  return members;
 }
 
 /**
