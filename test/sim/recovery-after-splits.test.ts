@@ -85,6 +85,8 @@ async function recoverSlotsAndCheck(cluster: ScriptedFailover): Promise<void> {
     if (slot < 0) break;
     await sim.scheduler.settle(slotRecovery.recover('default', slot, false), WAIT_MS_MAX * 1000, 'recovery');
   }
+  for (const { recovery } of tableOf(cluster).groups)
+    assert.ok((recovery?.givenUp.length ?? 0) < sim.machines.length, 'only real members are abandoned');
   const isStable = () => splittingOrMergingGroups(tableOf(cluster)).size === 0;
   await sim.wait('the pending splits and merges', WAIT_MS_MAX, isStable);
   await cluster.pass(CHANGE_MS);

@@ -1,4 +1,4 @@
-/** Tests unsafe recovery of a slot whose live replicas have missed a replica move or a split. */
+/** Tests unsafe recovery of a slot whose live replicas have missed a replica move or a split, or were quarantined during one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredNodeIds } from '../../src/cluster/group-members.js';
@@ -169,3 +169,32 @@ for (const replicas of [2, 3])
         }
         assert.deepEqual(await cluster.connect().run(...KEYS.map((key) => `GET ${key}`)), KEYS);
       }));
+
+test('the new slot of a split is recovered if one voter is quarantined and another is lost and replaced', () =>
+  withScriptedFailover({ machines: 4, replicas: 3, by: 'range' }, async (cluster) => {
+    const { sim } = cluster;
+    const { scheduler } = sim;
+    await cluster.settle();
+    const hostIds = desiredNodeIds(tableOf(cluster).groups[0]!);
+    const [survivor, corrupt, failed] = sim.machines.filter(({ nodeId }) => hostIds.includes(nodeId));
+    const client = cluster.connect(survivor!.number);
+    await client.run(...KEYS.map((key) => `SET ${key} ${key}`));
+    await cluster.lead(survivor!.number);
+    const { operations } = sim.placement.pm!.manager;
+    await scheduler.settle(operations.splitSlot('default', 0, { key: 'm' }), WAIT_MS_MAX * 1000, 'PM');
+    const newId = tableOf(cluster).cuts![0]!.sisterId;
+    const isApplied = () =>
+      [survivor!, corrupt!].every(({ node }) => node!.replicas.get(newId) !== undefined);
+    assert.ok(await scheduler.runUntil(scheduler.nowUs + WAIT_MS_MAX * 1000, isApplied));
+    const { replicas } = corrupt!.node!;
+    replicas.quarantine(replicas.get(newId)!, EXPECTED_FAULT);
+    sim.stopMachine(failed!, 'kill');
+    await cluster.pass(10_000);
+    assert.equal(tableOf(cluster).slots, 1, 'the split waits for the node to return');
+
+    await scheduler.settle(operations.drain(nameOf(cluster, failed!.nodeId)), WAIT_MS_MAX * 1000, 'PM');
+    await sim.wait('the new slot', WAIT_MS_MAX, () => tableOf(cluster).slots === 2);
+    await recover(cluster, 1);
+    await cluster.pass(10_000);
+    assert.deepEqual(await client.run(...KEYS.map((key) => `GET ${key}`)), KEYS);
+  }));

@@ -42,6 +42,8 @@ import {
  */
 const LEADER_STEP_DOWN_MS = 10_000;
 const POLL_MS = 100;
+/** Limits the size of the metadata, because recovering PM or restoring a backup skips many incarnations. */
+const UNSEEN_INCARNATIONS_MAX = 8;
 const OUTDATED_RANGE_WARNING =
   'it has not applied a split or merge, so if SCAN still fails after the recovery, stop writing to the table, and restore an earlier backup of it under another name (talus restore --table --as)';
 
@@ -178,7 +180,7 @@ function membersToAbandon(
 }
 
 /**
- * A member that was added after the survivor's configuration (`known`) and is no longer desired may still be a
+ * A member that was added after the survivor's configuration (`known`) and has a desired successor may still be a
  * voter. Only its incarnation can be inferred, so this returns that incarnation on every node that is down.
  */
 function possibleUnseenMembers(
@@ -191,8 +193,9 @@ function possibleUnseenMembers(
   const desired = new Set(incarnationsOf(desiredMembers(group)));
   const down = nodes.filter(({ nodeId }) => !view.isAlive(nodeId));
   const members: GroupMember[] = [];
-  const first = maxOf(incarnationsOf(known), 0) + 1;
-  for (let incarnation = first; incarnation < (group.nextIncarnation ?? 1); incarnation++)
+  const newest = maxOf([...desired], 0);
+  const first = Math.max(maxOf(incarnationsOf(known), 0) + 1, newest - UNSEEN_INCARNATIONS_MAX);
+  for (let incarnation = first; incarnation < newest; incarnation++)
     if (!desired.has(incarnation)) members.push(...down.map(({ nodeId }) => ({ nodeId, incarnation })));
   return members;
 }

@@ -216,8 +216,8 @@ export function completeFinishedSplits(state: State, view: ReplicasView): Change
 /**
  * Returns the voters of the slot that a split has created, or undefined if the split must stay pending. It stays
  * pending until that slot has a leader, because nodes create missing voters only for a pending split. The
- * exception is a slot that can never elect one, because its voters are corrupt or unsafe recovery of the original
- * slot has abandoned them. The operator can recover it only once the table lists it.
+ * exception is a slot that can never elect one, because corruption has cost it its quorum or unsafe recovery of the
+ * original slot has abandoned its voters. The operator can recover it only once the table lists it.
  */
 function votersOfNewSlot(
   table: TableInfo,
@@ -232,8 +232,12 @@ function votersOfNewSlot(
     !desiredNodeIds(original).includes(nodeId);
   const newGroup = { groupId: rightId, birthNodeIds: [] };
   const { voters } = quorumStatus(newGroup, view);
-  const corrupt = voters.filter(({ nodeId }) => view.getCorruption(nodeId, rightId) !== undefined);
-  const hasLostVoters = voters.some(isAbandoned) || corrupt.length * 2 >= voters.length;
+  const isCorrupt = ({ nodeId }: GroupMember): boolean => view.getCorruption(nodeId, rightId) !== undefined;
+  const isReplaced = ({ nodeId }: GroupMember): boolean =>
+    !view.isAlive(nodeId) && !desiredNodeIds(original).includes(nodeId);
+  const lost = voters.filter((voter) => isCorrupt(voter) || isReplaced(voter));
+  const hasLostVoters =
+    voters.some(isAbandoned) || (lost.some(isCorrupt) && lost.length * 2 >= voters.length);
   // As a desired member, a live voter counts even if it has yet to create its replica.
   return hasLostVoters && isRecoverable({ ...newGroup, members: voters }, view) ? voters : undefined;
 }
