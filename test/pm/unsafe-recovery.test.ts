@@ -114,7 +114,8 @@ test('the voters are taken from the last reported configuration, even if the des
   ]);
   const [group] = planUnsafeRecovery(stateOf(3), 'default', 0, view).change.putTable!.groups;
   assert.deepEqual(group!.recovery?.survivor, member(1, 4));
-  assert.deepEqual(group!.recovery?.givenUp, [member(2, 5), member(3, 6)]);
+  // The failed desired members follow the failed voters.
+  assert.deepEqual(group!.recovery?.givenUp, [member(2, 5), member(3, 6), member(2), member(3)]);
 });
 
 test('desired members that never joined do not count toward the quorum', () => {
