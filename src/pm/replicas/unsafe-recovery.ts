@@ -196,7 +196,7 @@ function possibleUnseenMembers(
   const newest = maxOf([...desired], 0);
   const first = Math.max(maxOf(incarnationsOf(known), 0) + 1, newest - UNSEEN_INCARNATIONS_MAX);
   for (let incarnation = first; incarnation < newest; incarnation++)
-    if (!desired.has(incarnation)) members.push(...down.map(({ nodeId }) => ({ nodeId, incarnation })));
+    if (!desired.has(incarnation)) for (const { nodeId } of down) members.push({ nodeId, incarnation });
   return members;
 }
 
