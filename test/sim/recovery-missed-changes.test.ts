@@ -33,25 +33,31 @@ function recover({ sim }: ScriptedFailover, slot: number) {
   return sim.scheduler.settle(recovery, WAIT_MS_MAX * 1000, 'the recovery');
 }
 
+/** Stops one replica's machine, and then moves the other two replicas to the first two spare machines. */
+async function missTwoMoves(cluster: ScriptedFailover) {
+  const { sim } = cluster;
+  await cluster.settle();
+  const hostIds = desiredNodeIds(tableOf(cluster).groups[0]!);
+  const [survivor, ...oldMembers] = sim.machines.filter(({ nodeId }) => hostIds.includes(nodeId));
+  const spares = sim.machines.filter(({ nodeId }) => !hostIds.includes(nodeId));
+  await cluster.connect().run('SET key old');
+  await cluster.pass(500);
+  sim.stopMachine(survivor!, 'kill');
+  await cluster.pass(1000);
+  for (const [at, { nodeId }] of oldMembers.entries()) {
+    await move(cluster, nodeId, spares[at]!.nodeId);
+    await cluster.pass(10_000);
+  }
+  return { survivor, oldMembers, spares };
+}
+
 for (const areOldMembersDown of [false, true])
   test(`a recovery abandons the members that the survivor never saw while the old ones are ${areOldMembersDown ? 'down' : 'up'}`, () =>
     withScriptedFailover({ machines: 5, replicas: 3 }, async (cluster) => {
       const { sim } = cluster;
       const manager = () => sim.placement.pm!.manager;
-      await cluster.settle();
-      const hostIds = desiredNodeIds(tableOf(cluster).groups[0]!);
-      const [survivor, ...oldMembers] = sim.machines.filter(({ nodeId }) => hostIds.includes(nodeId));
-      const newMembers = sim.machines.filter(({ nodeId }) => !hostIds.includes(nodeId));
-      await cluster.connect().run('SET key old');
-      await cluster.pass(500);
-      sim.stopMachine(survivor!, 'kill');
-      await cluster.pass(1000);
-      for (const [at, { nodeId }] of oldMembers.entries()) {
-        await move(cluster, nodeId, newMembers[at]!.nodeId);
-        await cluster.pass(10_000);
-      }
-
-      const failed = areOldMembersDown ? [...oldMembers, ...newMembers] : newMembers;
+      const { survivor, oldMembers, spares } = await missTwoMoves(cluster);
+      const failed = areOldMembersDown ? [...oldMembers, ...spares] : spares;
       for (const machine of failed) sim.stopMachine(machine, 'kill');
       sim.placement.crash();
       sim.placement.start();
@@ -73,19 +79,9 @@ for (const areOldMembersDown of [false, true])
 test('a recovery abandons a voter that the survivor never saw and that was being moved away', () =>
   withScriptedFailover({ machines: 6, replicas: 3 }, async (cluster) => {
     const { sim } = cluster;
-    await cluster.settle();
-    const desired = () => desiredNodeIds(tableOf(cluster).groups[0]!);
-    const [survivor, ...oldMembers] = sim.machines.filter(({ nodeId }) => desired().includes(nodeId));
-    const spares = sim.machines.filter(({ nodeId }) => !desired().includes(nodeId));
+    const { survivor, oldMembers, spares } = await missTwoMoves(cluster);
     const [leaving, , arriving] = spares;
-    await cluster.connect().run('SET key old');
-    await cluster.pass(500);
-    sim.stopMachine(survivor!, 'kill');
-    await cluster.pass(1000);
-    for (const [at, { nodeId }] of oldMembers.entries()) {
-      await move(cluster, nodeId, spares[at]!.nodeId);
-      await cluster.pass(10_000);
-    }
+    const desired = () => desiredNodeIds(tableOf(cluster).groups[0]!);
     for (const slot of cluster.leaders) slot.transferLeadershipTo(leaving!.nodeId);
     await cluster.pass(WAIT_MS_MAX);
     await move(cluster, leaving!.nodeId, arriving!.nodeId);

@@ -225,6 +225,7 @@ function diagnoseSlot(table: TableInfo, group: GroupInfo, view: RiskView): SlotP
   const { voters, liveVoters, hasMajority } = quorumStatus(group, view);
   const hasLeader = view.leaderOf(group.groupId) !== undefined;
   if (!hasLeader && !hasMajority) {
+    // Name each node once, even if it has both a voter and a desired replacement.
     const byNode = new Map(
       [...failedMembers(group, view), ...voters].map((member) => [member.nodeId, member]),
     );
