@@ -139,6 +139,8 @@ export const XDELEX_PENDING_LEVEL = 8;
 export const HGETEX_DELETION_LEVEL = 8;
 /** From this level on, `HSCAN`, `SSCAN` and `ZSCAN` honor `COUNT` for a collection of a few large elements. */
 export const SIZED_SCANS_LEVEL = 8;
+/** Nodes and PMs below this level cannot read the fence of an unsafe recovery. */
+export const RECOVERY_FENCE_LEVEL = 8;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

@@ -5,7 +5,7 @@
  * A member is identified by a node id and an incarnation. A node that leaves a group and later rejoins gets a
  * new incarnation, so that Raft treats its new replica as a different member.
  */
-import type { GroupInfo, GroupMember, ReportedConfiguration } from './topology.js';
+import type { GroupInfo, GroupMember, Recovery, ReportedConfiguration } from './topology.js';
 
 /**
  * The largest incarnation. A member's Raft id is `incarnation * 2^32 + nodeId`, which must remain a safe
@@ -34,6 +34,14 @@ export function matchesDesiredMembers(group: GroupInfo, configuration: ReportedC
   if (joint || learners.length > 0) return false;
   const desired = desiredMembers(group);
   return desired.length === voters.length && desired.every((member) => hasMember(voters, member));
+}
+
+/** Returns whether an unsafe recovery has declared the member permanently lost. */
+export function isAbandoned(recovery: Recovery | undefined, member: GroupMember): boolean {
+  if (recovery === undefined) return false;
+  const { givenUp, fence } = recovery;
+  if (hasMember(givenUp, member)) return true;
+  return fence !== undefined && member.incarnation < fence.incarnation && !hasMember(fence.spared, member);
 }
 
 export function hasMember(members: readonly GroupMember[], { nodeId, incarnation }: GroupMember): boolean {

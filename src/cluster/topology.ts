@@ -237,6 +237,18 @@ export interface Recovery {
    * itself.
    */
   readonly givenUp: readonly GroupMember[];
+  readonly fence?: RecoveryFence;
+}
+
+/**
+ * Abandons every member that predates an unsafe recovery, unless it was a surviving replica. `givenUp` cannot list
+ * them all, because a survivor that has missed membership changes does not know them, and PM may not either.
+ */
+export interface RecoveryFence {
+  /** The first incarnation that is assigned after the recovery. */
+  readonly incarnation: number;
+  /** The surviving replicas, including the one that becomes the only voter. */
+  readonly spared: readonly GroupMember[];
 }
 
 /**

@@ -9,7 +9,8 @@
  * - Membership changed: `[[groupId, node, node, ...], nextIncarnation, node, incarnation, ...]`, which adds
  *   the next incarnation to assign and the desired members.
  * - After unsafe recovery from a loss of quorum: the second form with one more element, `[node, incarnation,
- *   ...]`, which lists the survivor and then the abandoned members (`givenUp`).
+ *   ...]`, which lists the survivor and then the abandoned members (`givenUp`). If the recovery has a fence, that
+ *   list ends with a nested one, `[incarnation, node, incarnation, ...]`: the fence and the members that it spares.
  *
  * Older versions wrote only the first form.
  */
@@ -18,7 +19,8 @@ import type { GroupInfo, GroupMember, Recovery } from '../cluster/topology.js';
 import { invariant } from '../util/assert.js';
 
 type ChangedRow = readonly [initial: readonly number[], ...desired: number[]];
-type RecoveredRow = readonly [initial: readonly number[], ...desired: number[], recovery: readonly number[]];
+type RecoveryRow = readonly number[] | readonly [...members: number[], fence: readonly number[]];
+type RecoveredRow = readonly [initial: readonly number[], ...desired: number[], recovery: RecoveryRow];
 export type GroupRow = readonly number[] | ChangedRow | RecoveredRow;
 
 export function encodeGroupRow(group: GroupInfo): GroupRow {
@@ -26,9 +28,7 @@ export function encodeGroupRow(group: GroupInfo): GroupRow {
   const initial = [groupId, ...birthNodeIds];
   if (members === undefined) return initial;
   const changed: ChangedRow = [initial, nextIncarnation ?? 1, ...encodeMembers(members)];
-  return recovery === undefined
-    ? changed
-    : [...changed, encodeMembers([recovery.survivor, ...recovery.givenUp])];
+  return recovery === undefined ? changed : [...changed, encodeRecovery(recovery)];
 }
 
 export function decodeGroupRow(row: GroupRow): GroupInfo {
@@ -49,8 +49,18 @@ function isChanged(row: GroupRow): row is ChangedRow | RecoveredRow {
   return typeof row[0] === 'object';
 }
 
-function decodeRecovery(numbers: readonly number[]): Recovery {
-  const [survivor, ...givenUp] = decodeMembers(numbers);
+function encodeRecovery({ survivor, givenUp, fence }: Recovery): RecoveryRow {
+  const members = encodeMembers([survivor, ...givenUp]);
+  return fence === undefined ? members : [...members, [fence.incarnation, ...encodeMembers(fence.spared)]];
+}
+
+function decodeRecovery(row: RecoveryRow): Recovery {
+  const last = row.at(-1);
+  if (typeof last === 'object') {
+    const fence = { incarnation: last[0]!, spared: decodeMembers(last.slice(1)) };
+    return { ...decodeRecovery(row.slice(0, -1) as number[]), fence };
+  }
+  const [survivor, ...givenUp] = decodeMembers(row as readonly number[]);
   return { survivor: survivor!, givenUp };
 }
 

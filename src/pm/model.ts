@@ -62,6 +62,8 @@ const VERSION_WITH_MIGRATION = 4;
  * rewriting the table (`pm/table-records.ts`).
  */
 const VERSION_WITH_CHANGES = 5;
+/** The format of a store in which some group row contains the fence of an unsafe recovery (`pm/group-row.ts`). */
+const VERSION_WITH_FENCES = 6;
 /**
  * The number of dropped table ids that are retained. A node that stays down while more tables than this are
  * dropped never deletes the data of the oldest ones.
@@ -198,7 +200,7 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
   const cluster = JSON.parse(clusterRecord.value) as ClusterRecord;
   const { version } = cluster;
   invariant(
-    version >= MODEL_VERSION && version <= VERSION_WITH_CHANGES,
+    version >= MODEL_VERSION && version <= VERSION_WITH_FENCES,
     'unsupported metadata format version',
     {
       found: version,
@@ -345,6 +347,7 @@ export function needsSplitSupport({ by, cuts: splits, merges, starts }: TableInf
 }
 
 function versionFor({ move, changeCounts }: ClusterRecord, tables: readonly TableInfo[]): number {
+  if (tables.some(({ groups }) => groups.some(({ recovery }) => recovery?.fence))) return VERSION_WITH_FENCES;
   if (changeCounts !== undefined) return VERSION_WITH_CHANGES;
   if (move !== undefined) return VERSION_WITH_MIGRATION;
   if (tables.some(needsSplitSupport)) return VERSION_WITH_SPLITS;

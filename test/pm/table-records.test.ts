@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
+import { RECOVERY_FENCE_LEVEL, TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, TableInfo } from '../../src/cluster/topology.js';
 import {
   applyChange,
@@ -91,6 +91,24 @@ test('a table survives a round trip as one record or in parts, and only the latt
     assert.deepEqual(store.state.tables, [tableOf(slots)]);
     assert.equal(store.state.cluster.version, slots > GROUPS_PER_RECORD ? 2 : 1);
     for (const { value } of store.records.values()) assert.ok(value.length < 64 * 1024);
+  }
+});
+
+test('the fence of an unsafe recovery survives a round trip, and raises the metadata version', () => {
+  const survivor = { nodeId: 1, incarnation: 0 };
+  const recovery = { survivor, givenUp: [], fence: { incarnation: 4, spared: [survivor] } };
+  for (const slots of [1, GROUPS_PER_RECORD + 1]) {
+    const store = new Store(RECOVERY_FENCE_LEVEL);
+    const before = tableOf(slots);
+    store.commit({ putTable: before });
+    const [first, ...rest] = before.groups;
+    const table = {
+      ...before,
+      groups: [{ ...first!, members: [survivor], nextIncarnation: 4, recovery }, ...rest],
+    };
+    store.commit({ putTable: table });
+    assert.deepEqual(store.state.tables, [table]);
+    assert.equal(store.state.cluster.version, 6);
   }
 });
 

@@ -5,7 +5,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import { FEATURE_LEVEL, RECOVERY_FENCE_LEVEL } from '../../src/cluster/features.js';
+import { isAbandoned } from '../../src/cluster/group-members.js';
 import type { GroupMember, ReplicaReport } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
 import { initialClusterRecord, type State } from '../../src/pm/model.js';
@@ -87,6 +88,7 @@ test('the most up-to-date survivor is chosen by last term, then by last index', 
   assert.deepEqual(group!.recovery, {
     survivor: member(2),
     givenUp: [member(3), member(4), member(5)],
+    fence: { incarnation: 1, spared: [member(1), member(2)] },
   });
   assert.deepEqual(group!.members, [member(2), member(1, 1)], 'the others come back as new members');
 });
@@ -132,7 +134,27 @@ test('desired members that never joined do not count toward the quorum', () => {
   const view = viewOf([{ alive: true, last: [2, 10], voters }]);
   const isAlive = (nodeId: number): boolean => [1, 4, 5].includes(nodeId);
   const [group] = planUnsafeRecovery(state, 'default', 0, { ...view, isAlive }).change.putTable!.groups;
-  assert.deepEqual(group!.recovery, { survivor: member(1), givenUp: [member(2), member(3)] });
+  assert.deepEqual(group!.recovery, {
+    survivor: member(1),
+    givenUp: [member(2), member(3)],
+    fence: { incarnation: 3, spared: [member(1)] },
+  });
+});
+
+test('the fence abandons every older member but the surviving ones, once all nodes can read it', () => {
+  const voters = [1, 2, 3, 4].map((nodeId) => member(nodeId));
+  const view = viewOf([1, 2, 3, 4].map((id) => ({ alive: id <= 2, last: [2, 10], voters })));
+  const abandonedAt = (featureLevel: number): readonly GroupMember[] => {
+    const before = stateOf(4, featureLevel);
+    const [table] = before.tables;
+    const groups = [{ ...table!.groups[0]!, members: voters, nextIncarnation: 101 }];
+    const { change } = planUnsafeRecovery({ ...before, tables: [{ ...table!, groups }] }, 'default', 0, view);
+    const { recovery, members } = change.putTable!.groups[0]!;
+    const candidates = [...voters, member(3, 1), member(9, 100), member(3, 102), ...members!];
+    return candidates.filter((candidate) => isAbandoned(recovery, candidate));
+  };
+  assert.deepEqual(abandonedAt(RECOVERY_FENCE_LEVEL), [member(3), member(4), member(3, 1), member(9, 100)]);
+  assert.deepEqual(abandonedAt(RECOVERY_FENCE_LEVEL - 1), [member(3), member(4)]);
 });
 
 test('a learner is chosen if it is the only survivor', () => {

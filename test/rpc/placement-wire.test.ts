@@ -22,13 +22,18 @@ const PLAIN = { noNullPrototype: true } as const;
 const id = fc.integer({ min: 1, max: 2 ** 32 });
 const member = fc.record({ nodeId: id, incarnation: fc.nat(2 ** 21 - 1) }, PLAIN);
 const members = fc.array(member, { minLength: 1, maxLength: 5 });
+const fence = fc.record({ incarnation: fc.nat(2 ** 21 - 1), spared: members }, PLAIN);
+const recovery = fc.record(
+  { survivor: member, givenUp: members, fence },
+  { ...PLAIN, requiredKeys: ['survivor', 'givenUp'] },
+);
 const group = fc.oneof(
   fc.record({ groupId: id, birthNodeIds: fc.array(id, { maxLength: 3 }) }, PLAIN),
   fc.record({ groupId: id, birthNodeIds: fc.array(id), members, nextIncarnation: id }, PLAIN),
   fc.record(
     {
       ...{ groupId: id, birthNodeIds: fc.array(id), members, nextIncarnation: id },
-      recovery: fc.record({ survivor: member, givenUp: members }, PLAIN),
+      recovery,
     },
     PLAIN,
   ),

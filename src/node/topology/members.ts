@@ -95,6 +95,6 @@ export function allMembers(configuration: Configuration): readonly MemberId[] {
   return [...voters, ...votersOutgoing, ...learners];
 }
 
-function toGroupMember(member: MemberId): GroupMember {
+export function toGroupMember(member: MemberId): GroupMember {
   return { nodeId: nodeIdOf(member), incarnation: incarnationOf(member) };
 }

@@ -11,13 +11,12 @@
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import { databaseNumber } from '../../cluster/databases.js';
 import { FIRST_LEVEL } from '../../cluster/features.js';
-import { desiredNodeIds } from '../../cluster/group-members.js';
+import { desiredNodeIds, isAbandoned } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
 import { compareSlots } from '../../cluster/table-change.js';
 import type {
   Cut,
   GroupInfo,
-  GroupMember,
   Merge,
   NodeInfo,
   Position,
@@ -38,7 +37,7 @@ import {
   newestGroupIdOf,
 } from '../../slot/model/table-layout.js';
 import { GroupIndex, type GroupLocation } from './group-index.js';
-import { desiredMemberIds } from './members.js';
+import { desiredMemberIds, toGroupMember } from './members.js';
 
 export type { GroupLocation };
 
@@ -54,7 +53,7 @@ export class TopologyView {
    * The groups for which an operator has requested unsafe recovery (`talus slot recover`). Almost always
    * empty.
    */
-  private readonly recoveries = new Map<number, RecoveryView>();
+  private readonly recoveries = new Map<number, Recovery>();
 
   /**
    * A cache for `groupsOnNode`: the groups that have or had a desired member on the node. Later views add to
@@ -126,7 +125,7 @@ export class TopologyView {
   }
 
   private indexRecovery(group: GroupInfo | undefined): void {
-    if (group?.recovery !== undefined) this.recoveries.set(group.groupId, recoveryView(group.recovery));
+    if (group?.recovery !== undefined) this.recoveries.set(group.groupId, group.recovery);
   }
 
   static readonly empty = new TopologyView({ clusterId: '', epoch: 0, nodes: [], tables: [] });
@@ -287,7 +286,9 @@ export class TopologyView {
 
   /** Returns the groups under unsafe recovery, each with the member that becomes its only voter. */
   survivors(): Iterable<readonly [groupId: number, member: MemberId]> {
-    return [...this.recoveries].map(([groupId, { survivor }]) => [groupId, survivor] as const);
+    return [...this.recoveries].map(
+      ([groupId, { survivor }]) => [groupId, toMemberId(survivor.nodeId, survivor.incarnation)] as const,
+    );
   }
 
   /**
@@ -303,7 +304,8 @@ export class TopologyView {
    * ignored. Called for every Raft message.
    */
   isAbandoned(groupId: number, member: MemberId): boolean {
-    return this.recoveries.size > 0 && this.recoveries.get(groupId)?.abandoned.has(member) === true;
+    const recovery = this.recoveries.size > 0 ? this.recoveries.get(groupId) : undefined;
+    return recovery !== undefined && isAbandoned(recovery, toGroupMember(member));
   }
 }
 
@@ -326,20 +328,6 @@ function hashSlotBoundaries(starts: readonly Position[]): number {
   const hash = hashes.get(starts) ?? starts.reduce(add, 1);
   hashes.set(starts, hash);
   return hash;
-}
-
-interface RecoveryView {
-  readonly survivor: MemberId;
-  readonly abandoned: ReadonlySet<MemberId>;
-}
-
-/**
- * Converts an unsafe recovery request to member ids. `givenUp` lists the members that the operator has
- * declared lost.
- */
-function recoveryView({ survivor, givenUp }: Recovery): RecoveryView {
-  const idOf = ({ nodeId, incarnation }: GroupMember): MemberId => toMemberId(nodeId, incarnation);
-  return { survivor: idOf(survivor), abandoned: new Set(givenUp.map(idOf)) };
 }
 
 function haveMembersChanged(previous: GroupInfo | undefined, group: GroupInfo): boolean {

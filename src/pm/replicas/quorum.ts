@@ -9,7 +9,7 @@
  */
 
 import { isDegraded } from '../../cluster/degraded.js';
-import { desiredMembers, hasMember } from '../../cluster/group-members.js';
+import { desiredMembers, hasMember, isAbandoned } from '../../cluster/group-members.js';
 import type {
   CorruptMember,
   GroupInfo,
@@ -66,12 +66,12 @@ export function quorumStatus(group: GroupInfo, view: ReplicasView): QuorumStatus
   const isForcedSingleVoter =
     recovery !== undefined && hasUsableReplica(group, recovery.survivor.nodeId, view);
   const canVote = (member: GroupMember): boolean =>
-    !isAbandoned(group, member) &&
+    !isAbandoned(group.recovery, member) &&
     hasUsableReplica(group, member.nodeId, view) &&
     !isLostBeforeRemoval(group, member, view);
   const voterSets = ({ voters, votersOutgoing = [] }: ReportedConfiguration): readonly GroupMember[][] =>
     [voters, votersOutgoing].map((set) =>
-      set.filter((member) => !isForcedSingleVoter || !isAbandoned(group, member)),
+      set.filter((member) => !isForcedSingleVoter || !isAbandoned(group.recovery, member)),
     );
   const hasMajorityIn = (configuration: ReportedConfiguration): boolean =>
     voterSets(configuration).every((set) => set.length === 0 || set.filter(canVote).length * 2 > set.length);
@@ -96,7 +96,7 @@ export function reportedReplicas(group: GroupInfo, view: ReplicasView): readonly
   return replicaReports(group, view).flatMap(([nodeId, report]): readonly ReportedReplica[] => {
     const members = report.configuration === undefined ? newest : allMembers(report.configuration);
     const member = members.find((candidate) => candidate.nodeId === nodeId);
-    return member === undefined || isAbandoned(group, member) ? [] : [{ member, report }];
+    return member === undefined || isAbandoned(group.recovery, member) ? [] : [{ member, report }];
   });
 }
 
@@ -194,7 +194,7 @@ function latestConfiguration(
     const self = allMembers(report.configuration ?? NO_MEMBERS).find(
       (candidate) => candidate.nodeId === nodeId,
     );
-    if (self === undefined || isAbandoned(group, self)) continue;
+    if (self === undefined || isAbandoned(group.recovery, self)) continue;
     if (report.appliedIndex >= (newest?.appliedIndex ?? 0)) newest = report;
   }
   const reported = newest?.configuration;
@@ -214,10 +214,6 @@ function replicaReports(
     });
     return [nodeId, report] as const;
   });
-}
-
-function isAbandoned({ recovery }: GroupInfo, member: GroupMember): boolean {
-  return recovery !== undefined && hasMember(recovery.givenUp, member);
 }
 
 function isSameMember(a: GroupMember, b: GroupMember): boolean {

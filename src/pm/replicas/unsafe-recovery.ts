@@ -14,8 +14,8 @@
  * (`pm/replicas/up-replicate.ts`).
  */
 
-import { FIRST_LEVEL, UNSAFE_RECOVERY_LEVEL } from '../../cluster/features.js';
-import { desiredMembers, desiredNodeIds, hasMember } from '../../cluster/group-members.js';
+import { FIRST_LEVEL, RECOVERY_FENCE_LEVEL, UNSAFE_RECOVERY_LEVEL } from '../../cluster/features.js';
+import { desiredNodeIds, hasMember, isAbandoned } from '../../cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../cluster/topology.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
@@ -23,7 +23,7 @@ import { maxOf } from '../../util/lists.js';
 import { plural } from '../../util/plural.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
-import { type Change, findTable, requireSlot, type State } from '../model.js';
+import { type Change, clusterFeatureLevel, findTable, requireSlot, type State } from '../model.js';
 import { reportsOtherRange } from '../slots/missed-changes.js';
 import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
 import { withMembers } from '../tables.js';
@@ -42,8 +42,6 @@ import {
  */
 const LEADER_STEP_DOWN_MS = 10_000;
 const POLL_MS = 100;
-/** Limits the size of the metadata, because recovering PM or restoring a backup skips many incarnations. */
-const UNSEEN_INCARNATIONS_MAX = 8;
 const OUTDATED_RANGE_WARNING =
   'it has not applied a split or merge, so if SCAN still fails after the recovery, stop writing to the table, and restore an earlier backup of it under another name (talus restore --table --as)';
 
@@ -115,21 +113,21 @@ export function planUnsafeRecovery(
   if (survivor === undefined) return reject('cannot be recovered: no live node has a usable replica');
   const { nodeId } = survivor.member;
   const others = desiredNodeIds(group).filter((id) => id !== nodeId && view.isAlive(id));
-  const givenUp = membersToAbandon(state, group, survivor, voters, view);
-  invariant(!hasMember(givenUp, survivor.member), 'the surviving replica must not be abandoned', {
-    groupId: group.groupId,
+  const nextIncarnation = group.nextIncarnation ?? 1;
+  const spared = survivingReplicas(group, view).map(({ member }) => member);
+  const recovery = {
     survivor: survivor.member,
-    givenUp,
+    givenUp: membersToAbandon(group, survivor, spared, voters, view),
+    ...(clusterFeatureLevel(state) >= RECOVERY_FENCE_LEVEL && {
+      fence: { incarnation: nextIncarnation, spared },
+    }),
+  };
+  invariant(!isAbandoned(recovery, survivor.member), 'the surviving replica must not be abandoned', {
+    groupId: group.groupId,
+    recovery,
   });
-  const singleMemberGroup = {
-    ...group,
-    members: [survivor.member],
-    nextIncarnation: group.nextIncarnation ?? 1,
-  };
-  const after = {
-    ...withMembers(singleMemberGroup, [nodeId, ...others]),
-    recovery: { survivor: survivor.member, givenUp },
-  };
+  const singleMemberGroup = { ...group, members: [survivor.member], nextIncarnation };
+  const after = { ...withMembers(singleMemberGroup, [nodeId, ...others]), recovery };
   const table = findTable(state, tableName)!;
   const groups = table.groups.map((existing) => (existing === group ? after : existing));
   const text = [
@@ -164,40 +162,17 @@ function mostUpToDateReplica(
  * survivor fails before it becomes the leader. The group removes them once it has proved that it works without them.
  */
 function membersToAbandon(
-  state: State,
   group: GroupInfo,
   { report }: ReportedReplica,
+  spared: readonly GroupMember[],
   voters: readonly GroupMember[],
   view: ReplicasView,
 ): readonly GroupMember[] {
   const givenUp = [...(group.recovery?.givenUp ?? [])];
-  const surviving = survivingReplicas(group, view).map(({ member }) => member);
   const reported = report.configuration === undefined ? [] : allMembers(report.configuration);
-  const unseen = possibleUnseenMembers(state, group, reported, view);
-  for (const member of [...voters, ...failedMembers(group, view), ...reported, ...unseen])
-    if (!hasMember([...surviving, ...givenUp], member)) givenUp.push(member);
+  for (const member of [...voters, ...failedMembers(group, view), ...reported])
+    if (!hasMember([...spared, ...givenUp], member)) givenUp.push(member);
   return givenUp;
-}
-
-/**
- * A member that was added after the survivor's configuration (`known`) and has a desired successor may still be a
- * voter. Only its incarnation can be inferred, so this returns that incarnation on every node that is down.
- */
-function possibleUnseenMembers(
-  { nodes }: State,
-  group: GroupInfo,
-  known: readonly GroupMember[],
-  view: ReplicasView,
-): readonly GroupMember[] {
-  const incarnationsOf = (members: readonly GroupMember[]) => members.map(({ incarnation }) => incarnation);
-  const desired = new Set(incarnationsOf(desiredMembers(group)));
-  const down = nodes.filter(({ nodeId }) => !view.isAlive(nodeId));
-  const members: GroupMember[] = [];
-  const newest = maxOf([...desired], 0);
-  const first = Math.max(maxOf(incarnationsOf(known), 0) + 1, newest - UNSEEN_INCARNATIONS_MAX);
-  for (let incarnation = first; incarnation < newest; incarnation++)
-    if (!desired.has(incarnation)) for (const { nodeId } of down) members.push({ nodeId, incarnation });
-  return members;
 }
 
 /**

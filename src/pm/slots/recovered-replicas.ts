@@ -5,7 +5,7 @@
  * recovery. Their logs can contain splits and merges that the rest of the group has undone or never had.
  */
 
-import { desiredMembers, hasMember } from '../../cluster/group-members.js';
+import { desiredMembers, hasMember, isAbandoned } from '../../cluster/group-members.js';
 import type { ReplicaRange } from '../../cluster/replica-range.js';
 import type { Topology } from '../../cluster/topology.js';
 import { isSameInterval } from '../../slot/model/position.js';
@@ -63,7 +63,7 @@ function usableReplicas(topology: Topology, ranges: RangesByNode): ChosenReplica
         const isNew = groupId >= firstNewId || plannedIds.has(groupId);
         return isNew ? [{ ...replica, isDesired: true, needsVoter: needsVoter(replica) }] : [];
       }
-      if (hasMember(group.recovery?.givenUp ?? [], { nodeId, incarnation })) return [];
+      if (isAbandoned(group.recovery, { nodeId, incarnation })) return [];
       return [
         {
           ...replica,

@@ -180,7 +180,12 @@ export function encodeGroup({
   recovery,
 }: GroupInfo): WireGroup {
   const changed = { members: members ?? [], nextIncarnation: nextIncarnation ?? 0 };
-  return { groupId, birthNodeIds, ...changed, recovery: recovery ?? null };
+  return {
+    groupId,
+    birthNodeIds,
+    ...changed,
+    recovery: recovery ? { ...recovery, fence: recovery.fence ?? null } : null,
+  };
 }
 
 export function decodeGroup({
@@ -233,8 +238,14 @@ export function decodeMerge({ groupId, guestId: sourceId }: Merge): Merge {
   return { groupId: toSmi(groupId), guestId: toSmi(sourceId) };
 }
 
-function decodeRecovery({ survivor, givenUp }: WireRecovery): Recovery {
-  return { survivor: decodeMember(survivor!), givenUp: givenUp.map(decodeMember) };
+function decodeRecovery({ survivor, givenUp, fence }: WireRecovery): Recovery {
+  return {
+    survivor: decodeMember(survivor!),
+    givenUp: givenUp.map(decodeMember),
+    ...(fence && {
+      fence: { incarnation: toSmi(fence.incarnation), spared: fence.spared.map(decodeMember) },
+    }),
+  };
 }
 
 export function decodeMember({ nodeId, incarnation }: GroupMember): GroupMember {
