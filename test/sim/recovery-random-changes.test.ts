@@ -17,21 +17,32 @@ const CHANGES_MAX = 14;
 const groupOf = ({ sim }: ScriptedFailover) =>
   sim.placement.topology!.tables.find(({ name }) => name === 'default')!.groups[0]!;
 
-/** Moves a replica or changes the replica count, unless PM refuses. */
-async function changeMembers(cluster: ScriptedFailover, survivorId: number, random: Random): Promise<void> {
-  const { placement, machines, scheduler } = cluster.sim;
+/** Moves a replica or changes the replica count. Returns false if PM refuses. */
+async function changeMembers(
+  cluster: ScriptedFailover,
+  survivorId: number,
+  random: Random,
+): Promise<boolean> {
+  const { placement, scheduler } = cluster.sim;
   const { manager } = placement.pm!;
+  const { nodes } = placement.topology!;
   const desired = desiredNodeIds(groupOf(cluster));
-  const sources = desired.filter((nodeId) => nodeId !== survivorId);
-  const targets = machines.map(({ nodeId }) => nodeId).filter((id) => !desired.includes(id));
+  const sources = nodes.filter(({ nodeId }) => nodeId !== survivorId && desired.includes(nodeId));
+  const targets = nodes.filter(({ nodeId }) => !desired.includes(nodeId));
   const change: Promise<unknown> =
-    random.below(2) === 0 || sources.length === 0
-      ? manager.setReplicas('default', 2 + random.below(4))
-      : manager.operations.move('default', 0, `${pick(random, sources)}`, `${pick(random, targets)}`);
-  await scheduler.settle(change, WAIT_US_MAX, 'the change').catch((reason) => {
-    if (!(reason instanceof PmError)) throw reason;
-  });
+    random.below(2) === 0
+      ? manager.setReplicas('default', desired.length === 3 ? 5 : 3)
+      : manager.operations.move('default', 0, pick(random, sources).name, pick(random, targets).name);
+  try {
+    await scheduler.settle(change, WAIT_US_MAX, 'the change');
+    return true;
+  } catch (reason) {
+    if (reason instanceof PmError) return false;
+    throw reason;
+  }
 }
+
+const outcomes: boolean[] = [];
 
 for (let seed = 1; seed <= SEEDS; seed++)
   test(`writes after a recovery survive the return of members that the survivor never saw, seed ${seed}`, () =>
@@ -49,7 +60,7 @@ for (let seed = 1; seed <= SEEDS; seed++)
       else for (const { nodeId } of others) sim.network.partition(nodeId, survivor.nodeId);
       for (let changes = 1 + random.below(CHANGES_MAX); changes > 0; changes--) {
         await cluster.pass(4000);
-        await changeMembers(cluster, survivor.nodeId, random);
+        outcomes.push(await changeMembers(cluster, survivor.nodeId, random));
       }
       await cluster.pass(random.below(2 ** random.below(8)));
 
@@ -82,3 +93,8 @@ for (let seed = 1; seed <= SEEDS; seed++)
       const hosts = sim.replicasOf(groupOf(cluster).groupId).length;
       assert.equal(hosts, desired.length, 'the replicas from before the recovery are deleted');
     }));
+
+test('PM accepted most of the changes', () => {
+  const accepted = outcomes.filter(Boolean).length;
+  assert.ok(accepted * 2 > outcomes.length, `${accepted} of ${outcomes.length}`);
+});
