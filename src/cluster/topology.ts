@@ -247,6 +247,8 @@ export interface Recovery {
 export interface RecoveryFence {
   /** The first incarnation that is assigned after the recovery. */
   readonly incarnation: number;
+  /** The first group id that is assigned after the recovery. A split with a lower id was pending. */
+  readonly groupId: number;
   /** The surviving replicas, including the one that becomes the only voter. */
   readonly spared: readonly GroupMember[];
 }

@@ -10,7 +10,8 @@
  *   the next incarnation to assign and the desired members.
  * - After unsafe recovery from a loss of quorum: the second form with one more element, `[node, incarnation,
  *   ...]`, which lists the survivor and then the abandoned members (`givenUp`). If the recovery has a fence, that
- *   list ends with a nested one, `[incarnation, node, incarnation, ...]`: the fence and the members that it spares.
+ *   list ends with a nested one, `[incarnation, groupId, node, incarnation, ...]`: the fence and the members that
+ *   it spares.
  *
  * Older versions wrote only the first form.
  */
@@ -51,13 +52,15 @@ function isChanged(row: GroupRow): row is ChangedRow | RecoveredRow {
 
 function encodeRecovery({ survivor, givenUp, fence }: Recovery): RecoveryRow {
   const members = encodeMembers([survivor, ...givenUp]);
-  return fence === undefined ? members : [...members, [fence.incarnation, ...encodeMembers(fence.spared)]];
+  return fence === undefined
+    ? members
+    : [...members, [fence.incarnation, fence.groupId, ...encodeMembers(fence.spared)]];
 }
 
 function decodeRecovery(row: RecoveryRow): Recovery {
   const last = row.at(-1);
   if (typeof last === 'object') {
-    const fence = { incarnation: last[0]!, spared: decodeMembers(last.slice(1)) };
+    const fence = { incarnation: last[0]!, groupId: last[1]!, spared: decodeMembers(last.slice(2)) };
     return { ...decodeRecovery(row.slice(0, -1) as number[]), fence };
   }
   const [survivor, ...givenUp] = decodeMembers(row as readonly number[]);

@@ -14,7 +14,7 @@ const member = fc.record({ nodeId: id, incarnation: fc.nat(2 ** 21 - 1) }, PLAIN
 const descriptor = { groupId: id, birthNodeIds: fc.array(id, { minLength: 1, maxLength: 7 }) };
 const members = fc.array(member, { minLength: 1, maxLength: 7 });
 const changed = { ...descriptor, members, nextIncarnation: id };
-const fence = fc.record({ incarnation: fc.nat(2 ** 21 - 1), spared: members }, PLAIN);
+const fence = fc.record({ incarnation: fc.nat(2 ** 21 - 1), groupId: id, spared: members }, PLAIN);
 const recovery = fc.record(
   { survivor: member, givenUp: members, fence },
   { ...PLAIN, requiredKeys: ['survivor', 'givenUp'] },

@@ -96,7 +96,7 @@ test('a table survives a round trip as one record or in parts, and only the latt
 
 test('the fence of an unsafe recovery survives a round trip, and raises the metadata version', () => {
   const survivor = { nodeId: 1, incarnation: 0 };
-  const recovery = { survivor, givenUp: [], fence: { incarnation: 4, spared: [survivor] } };
+  const recovery = { survivor, givenUp: [], fence: { incarnation: 4, groupId: 2000, spared: [survivor] } };
   for (const slots of [1, GROUPS_PER_RECORD + 1]) {
     const store = new Store(RECOVERY_FENCE_LEVEL);
     const before = tableOf(slots);

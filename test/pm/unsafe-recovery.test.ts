@@ -88,7 +88,7 @@ test('the most up-to-date survivor is chosen by last term, then by last index', 
   assert.deepEqual(group!.recovery, {
     survivor: member(2),
     givenUp: [member(3), member(4), member(5)],
-    fence: { incarnation: 1, spared: [member(1), member(2)] },
+    fence: { incarnation: 1, groupId: 1, spared: [member(1), member(2)] },
   });
   assert.deepEqual(group!.members, [member(2), member(1, 1)], 'the others come back as new members');
 });
@@ -137,7 +137,7 @@ test('desired members that never joined do not count toward the quorum', () => {
   assert.deepEqual(group!.recovery, {
     survivor: member(1),
     givenUp: [member(2), member(3)],
-    fence: { incarnation: 3, spared: [member(1)] },
+    fence: { incarnation: 3, groupId: 1, spared: [member(1)] },
   });
 });
 

@@ -22,7 +22,7 @@ const PLAIN = { noNullPrototype: true } as const;
 const id = fc.integer({ min: 1, max: 2 ** 32 });
 const member = fc.record({ nodeId: id, incarnation: fc.nat(2 ** 21 - 1) }, PLAIN);
 const members = fc.array(member, { minLength: 1, maxLength: 5 });
-const fence = fc.record({ incarnation: fc.nat(2 ** 21 - 1), spared: members }, PLAIN);
+const fence = fc.record({ incarnation: fc.nat(2 ** 21 - 1), groupId: id, spared: members }, PLAIN);
 const recovery = fc.record(
   { survivor: member, givenUp: members, fence },
   { ...PLAIN, requiredKeys: ['survivor', 'givenUp'] },

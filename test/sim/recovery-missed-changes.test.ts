@@ -194,3 +194,47 @@ test('the new slot of a split is recovered if one voter is quarantined and anoth
     await cluster.pass(10_000);
     assert.deepEqual(await client.run(...KEYS.map((key) => `GET ${key}`)), KEYS);
   }));
+
+for (const stage of ['planned', 'applied'])
+  test(`the new slot keeps its writes when abandoned nodes return that had ${stage} the same split`, () =>
+    withScriptedFailover({ machines: 3, replicas: 3, by: 'range' }, async (cluster) => {
+      const { sim } = cluster;
+      const { scheduler, network } = sim;
+      const [survivor, ...failed] = sim.machines;
+      const split = (key: string) =>
+        scheduler.settle(
+          sim.placement.pm!.manager.operations.splitSlot('default', 0, { key }),
+          WAIT_MS_MAX * 1000,
+          'PM',
+        );
+      await cluster.connect().run('SET a old', 'SET z old');
+      await cluster.lead(2);
+      for (const { nodeId } of failed) network.partition(nodeId, survivor!.nodeId);
+      await split('m');
+      const newId = tableOf(cluster).cuts![0]!.sisterId;
+      const hasReachedStage = () =>
+        failed.every(({ node }) =>
+          stage === 'applied'
+            ? node!.replicas.get(newId)
+            : node!.publishedTopology().topology.tables[0]!.cuts,
+        );
+      assert.ok(await scheduler.runUntil(scheduler.nowUs + WAIT_MS_MAX * 1000, hasReachedStage));
+      for (const machine of failed) sim.stopMachine(machine, 'kill');
+      for (const { nodeId } of failed) network.heal(nodeId, survivor!.nodeId);
+      await cluster.pass(15_000);
+      await recover(cluster, 0);
+      await cluster.pass(10_000);
+      assert.deepEqual(await cluster.connect().run('SET a new', 'SET z new'), ['OK', 'OK']);
+
+      sim.placement.crash();
+      for (const machine of failed) machine.boot();
+      await cluster.pass(3000);
+      sim.placement.start();
+      await cluster.pass(WAIT_MS_MAX);
+      for (const { number } of sim.machines)
+        assert.deepEqual(await cluster.connect(number).run('GET a', 'GET z'), ['new', 'new']);
+
+      await split('f');
+      await sim.wait('the second split', WAIT_MS_MAX, () => tableOf(cluster).slots === 3);
+      assert.equal(tableOf(cluster).groups[2]!.recovery, undefined, 'a later split inherits no fence');
+    }));

@@ -119,7 +119,7 @@ export function planUnsafeRecovery(
     survivor: survivor.member,
     givenUp: membersToAbandon(group, survivor, spared, voters, view),
     ...(clusterFeatureLevel(state) >= RECOVERY_FENCE_LEVEL && {
-      fence: { incarnation: nextIncarnation, spared },
+      fence: { incarnation: nextIncarnation, groupId: state.cluster.nextGroupId, spared },
     }),
   };
   invariant(!isAbandoned(recovery, survivor.member), 'the surviving replica must not be abandoned', {

@@ -243,7 +243,11 @@ function decodeRecovery({ survivor, givenUp, fence }: WireRecovery): Recovery {
     survivor: decodeMember(survivor!),
     givenUp: givenUp.map(decodeMember),
     ...(fence && {
-      fence: { incarnation: toSmi(fence.incarnation), spared: fence.spared.map(decodeMember) },
+      fence: {
+        incarnation: toSmi(fence.incarnation),
+        groupId: toSmi(fence.groupId),
+        spared: fence.spared.map(decodeMember),
+      },
     }),
   };
 }
