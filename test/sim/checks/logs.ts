@@ -198,7 +198,7 @@ export class Logs {
       unchangedTo > seen.firstSeen &&
       seen.terms[unchangedTo] !== compactedTerm;
     if (mayStartAfterSplit(slot)) group.startAtSplit(compactedIndex, compactedTerm);
-    if (compactedIndex > unchangedTo || another) recordSnapshot(seen, log, group);
+    if (compactedIndex > unchangedTo || another) this.recordSnapshot(slot, seen, log);
     for (let index = Math.max(unchangedTo, log.compactedIndex) + 1; index <= log.lastIndex; index++) {
       const entry = log.entry(index)!;
       const hash = chainHash(seen.hashes[index - 1]!, entry);
@@ -232,6 +232,18 @@ export class Logs {
     )
       unchangedTo--;
     return unchangedTo;
+  }
+
+  /** Records that a snapshot replaced the log. A snapshot covers only committed entries, so their hash is known. */
+  private recordSnapshot(
+    slot: NodeSlot,
+    seen: ReplicaState,
+    { compactedIndex, compactedTerm }: RaftLog,
+  ): void {
+    const committed = this.groupOf(slot).committed[compactedIndex - 1];
+    if (committed === undefined) this.fail(slot, `a snapshot covers the uncommitted entry ${compactedIndex}`);
+    seen.hashes[compactedIndex] = committed?.hash ?? 0;
+    seen.terms[compactedIndex] = compactedTerm;
   }
 
   private checkTruncation(slot: NodeSlot, seen: ReplicaState, unchangedTo: number): void {
@@ -276,14 +288,6 @@ export class Logs {
   private fail(slot: NodeSlot, reason: string): void {
     this.reporter.fail(`group ${slot.descriptor.groupId}, member ${slot.descriptor.memberId}: ${reason}`);
   }
-}
-
-/**
- * Records that a snapshot replaced the log. A snapshot covers only committed entries, so their hash is known.
- */
-function recordSnapshot(seen: ReplicaState, log: RaftLog, group: GroupLog): void {
-  seen.hashes[log.compactedIndex] = group.committed[log.compactedIndex - 1]!.hash;
-  seen.terms[log.compactedIndex] = log.compactedTerm;
 }
 
 const KINDS = { empty: 1, command: 2, configuration: 3 } as const;
