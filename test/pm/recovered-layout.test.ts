@@ -198,3 +198,21 @@ test('ranges survive the wire', () => {
   const { replicas } = method.responseDeserialize(bytes) as ListRangesResponse;
   assert.deepEqual(replicas.map(decodeReplicaRange), ranges);
 });
+
+test('the new slot of a split inherits the fence only of a recovery during which the split was pending', () => {
+  const recoveryOfNewSlot = (firstLaterId: number) => {
+    const fence = { incarnation: 5, groupId: firstLaterId, spared: voters };
+    const groups = table.groups.map((group) => ({
+      ...group,
+      recovery: { survivor: voters[0]!, givenUp: [], fence },
+    }));
+    const topology = {
+      ...saved,
+      tables: [{ ...table, groups, cuts: [{ groupId: 1, at: 100, sisterId: 4 }] }],
+    };
+    const ranges = new Map([[1, [replica(1, 0, 100), replica(4, 100, 8000), replica(3, 8000, END)]]]);
+    return withReplicaLayout(topology, ranges).tables[0]!.groups[2]!.recovery;
+  };
+  assert.deepEqual(recoveryOfNewSlot(5)?.fence, { incarnation: 1, groupId: 5, spared: voters });
+  assert.equal(recoveryOfNewSlot(4), undefined);
+});

@@ -27,6 +27,7 @@ import {
 } from '../../slot/model/position.js';
 import { intervalOf, intervalOfGroup, newestGroupIdOf, slotOfGroup } from '../../slot/model/table-layout.js';
 import { maxOf } from '../../util/lists.js';
+import { withInheritedFence } from './inherited-fence.js';
 import {
   chooseReplicas,
   firstUnusedGroupId,
@@ -143,7 +144,10 @@ function withAppliedChanges(
   const created = [...replicas.values()]
     .filter(({ groupId }) => slotOfGroup(table, groupId) === undefined)
     .sort((a, b) => a.groupId - b.groupId);
-  const all = [...table.groups, ...created.map((replica) => groupOf(replica, nodes))];
+  const all = [
+    ...table.groups,
+    ...created.map((replica) => withInheritedFence(table, groupOf(replica, nodes), replica.voters)),
+  ];
   const groups = all.filter(({ groupId }) => !goneIds.has(groupId));
   if (created.length === 0 && groups.length === all.length) return table;
   const starts = groups.map(({ groupId }) =>

@@ -35,6 +35,7 @@ import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
 import { type Change, findTable, requireSlot, type State } from '../model.js';
 import { allMembers, isRecoverable, quorumStatus, type ReplicasView } from '../replicas/quorum.js';
+import { withInheritedFence } from './inherited-fence.js';
 
 /** The maximum number of concurrent splits per table. Each split briefly blocks the clients of its slot. */
 export const CONCURRENT_SPLITS_MAX = 4;
@@ -206,27 +207,24 @@ export function completeFinishedSplits(state: State, view: ReplicasView): Change
   for (const table of state.tables) {
     const updated = (table.cuts ?? []).reduce((current, split) => {
       const voters = votersOfNewSlot(table, split, view);
-      return voters === undefined
-        ? current
-        : withInheritedFence(tableAfterSplit(current, split, voters), split, view);
+      return voters === undefined ? current : withNewSlot(current, split, voters, view);
     }, table);
     if (updated !== table) return { putTable: updated };
   }
   return undefined;
 }
 
-/**
- * Fences the new slot of a split that was pending during an unsafe recovery. The abandoned members may have
- * performed the split as well, and their version of the new group has the same id.
- */
-function withInheritedFence(table: TableInfo, { groupId, sisterId }: Cut, view: ReplicasView): TableInfo {
-  const fence = table.groups[slotOfGroup(table, groupId)!]!.recovery?.fence;
-  const configuration = view.leaderOf(sisterId)?.report.configuration;
-  if (fence === undefined || sisterId >= fence.groupId || configuration === undefined) return table;
-  const spared = allMembers(configuration);
-  const recovery = { survivor: spared[0]!, givenUp: [], fence: { ...fence, incarnation: 1, spared } };
-  const groups = table.groups.map((group) => (group.groupId === sisterId ? { ...group, recovery } : group));
-  return { ...table, groups };
+function withNewSlot(
+  table: TableInfo,
+  split: Cut,
+  voters: readonly GroupMember[],
+  view: ReplicasView,
+): TableInfo {
+  const after = tableAfterSplit(table, split, voters);
+  const configuration = view.leaderOf(split.sisterId)?.report.configuration;
+  if (configuration === undefined) return after;
+  const newGroup = withInheritedFence(table, after.groups.at(-1)!, allMembers(configuration));
+  return { ...after, groups: [...table.groups, newGroup] };
 }
 
 /**
