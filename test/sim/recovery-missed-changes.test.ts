@@ -238,3 +238,45 @@ for (const stage of ['planned', 'applied'])
       await sim.wait('the second split', WAIT_MS_MAX, () => tableOf(cluster).slots === 3);
       assert.equal(tableOf(cluster).groups[2]!.recovery, undefined, 'a later split inherits no fence');
     }));
+
+test('the preview asks to stop a node that has applied a split that the survivor missed, and that keeps the slots intact', () =>
+  withScriptedFailover({ machines: 3, replicas: 3, by: 'range' }, async (cluster) => {
+    const { sim } = cluster;
+    const { scheduler, network } = sim;
+    const [survivor, corrupt, failed] = sim.machines;
+    const settle = <T>(promise: Promise<T>) => scheduler.settle(promise, WAIT_MS_MAX * 1000, 'PM');
+    const preview = async () =>
+      (await settle(sim.placement.pm!.manager.slotRecovery.recover('default', 0, true))).text;
+    await cluster.connect().run('SET a old', 'SET z old');
+    await cluster.lead(2);
+    for (const { nodeId } of [corrupt!, failed!]) network.partition(nodeId, survivor!.nodeId);
+    await settle(sim.placement.pm!.manager.operations.splitSlot('default', 0, { key: 'm' }));
+    const { groupId } = tableOf(cluster).cuts![0]!;
+    const isPlanned = () =>
+      sim.machines.every(({ node }) => node!.publishedTopology().topology.tables[0]!.cuts);
+    assert.ok(await scheduler.runUntil(scheduler.nowUs + WAIT_MS_MAX * 1000, isPlanned));
+    sim.placement.crash();
+    await cluster.pass(5000);
+    sim.stopMachine(failed!, 'kill');
+    const { replicas } = corrupt!.node!;
+    replicas.quarantine(replicas.get(groupId)!, EXPECTED_FAULT);
+    for (const { nodeId } of [corrupt!, failed!]) network.heal(nodeId, survivor!.nodeId);
+    await cluster.pass(2000);
+    sim.placement.start();
+    await cluster.pass(15_000);
+    assert.ok((await preview()).includes(`(${nameOf(cluster, corrupt!.nodeId)}) has applied a split`));
+
+    sim.stopMachine(corrupt!, 'kill');
+    await cluster.pass(15_000);
+    assert.doesNotMatch(await preview(), /has applied a split/);
+    await recover(cluster, 0);
+    await cluster.pass(10_000);
+    assert.deepEqual(await cluster.connect().run('SET z new'), ['OK']);
+    corrupt!.boot();
+    await cluster.pass(WAIT_MS_MAX);
+    for (const { nodeId } of [corrupt!, survivor!]) {
+      for (const slot of cluster.leaders) slot.transferLeadershipTo(nodeId);
+      await cluster.pass(2000);
+      assert.deepEqual(await cluster.connect().run('GET a', 'GET z', 'DBSIZE'), ['old', 'new', 2]);
+    }
+  }));

@@ -16,7 +16,7 @@
 
 import { FIRST_LEVEL, RECOVERY_FENCE_LEVEL, UNSAFE_RECOVERY_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds, hasMember, isAbandoned } from '../../cluster/group-members.js';
-import type { GroupInfo, GroupMember } from '../../cluster/topology.js';
+import type { GroupInfo, GroupMember, TableInfo } from '../../cluster/topology.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
 import { maxOf } from '../../util/lists.js';
@@ -134,6 +134,7 @@ export function planUnsafeRecovery(
     `${slotLabel}: ${nodeLabel(state, nodeId)} becomes the only voter`,
     describeDataLoss(survivor, state, group, view),
     ...(reportsOtherRange(table, slot, survivor.report, view) ? [OUTDATED_RANGE_WARNING] : []),
+    ...describeSplitConflicts(state, table, group, spared, view),
   ].join('; ');
   return { change: { putTable: { ...table, groups } }, survivorNodeId: nodeId, text };
 }
@@ -207,6 +208,27 @@ function describeDataLoss(
   if (failedMembers(group, view).every(({ nodeId }) => view.replicaOf(nodeId, group.groupId) === undefined))
     return 'PM has no report from the failed replicas, so any number of acknowledged writes may be lost';
   return 'writes that were acknowledged in the last second before the failure may be lost';
+}
+
+/**
+ * Warns about each live node that has applied a pending split but has no surviving replica of the original slot. If the
+ * survivor never received that split, it creates another version of the new slot, which nodes cannot tell apart.
+ */
+function describeSplitConflicts(
+  state: State,
+  table: TableInfo,
+  group: GroupInfo,
+  surviving: readonly GroupMember[],
+  view: ReplicasView,
+): readonly string[] {
+  const split = table.cuts?.find(({ groupId }) => groupId === group.groupId);
+  const holders =
+    split === undefined ? [] : view.nodesWithReplica(split.sisterId).filter((id) => view.isAlive(id));
+  if (surviving.some(({ nodeId }) => holders.includes(nodeId))) return [];
+  return holders.map(
+    (nodeId) =>
+      `${nodeLabel(state, nodeId)} has applied a split that the survivor may have missed, so stop that node before the recovery, or the replicas of the new slot may diverge`,
+  );
 }
 
 function nodeLabel(state: State, nodeId: number): string {
