@@ -59,7 +59,7 @@ const EXCLUDED_FEATURES = {
     'LOCAL_CURSORS',
   'need hundreds of megabytes, and are tested in test/scripting/sandbox.test.ts': 'SCRIPT_COPY_LIMIT',
   'need many keys, and are forced in test/everything/batched-records.long.ts': 'LOCK_WITHOUT_RECORDS',
-  'may lose data by design': 'UNSAFE_RECOVERY RecoverSlot',
+  'may lose data by design': 'UNSAFE_RECOVERY RECOVERY_FENCE RecoverSlot',
   'belong to Pub/Sub': 'PUBSUB MESSAGE_TAKEOVER MESSAGE_BACKLOG INVALIDATION_TABLE',
   'manage credentials': 'CA_ROTATION SHARED_PASSWORD ShareDefaultPassword SetTablePassword DropUser',
   'affect neither keys nor replies':
