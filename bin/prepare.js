@@ -14,8 +14,8 @@ const dist = join(root, 'dist');
 const compiled = join(dist, 'src');
 /** The last step of a build writes this file, so an interrupted build lacks it. */
 const lastOutput = join(dist, 'board', 'index.html');
-/** The compiler, the bundler, and the libraries that are bundled into the dashboard. */
-const TOOLS = ['typescript', 'esbuild', 'preact', 'uplot', 'wabt'];
+/** The code generators, the compiler, the bundler, and the libraries that are bundled into the dashboard. */
+const TOOLS = ['protobufjs', 'wabt', 'typescript', 'esbuild', 'preact', 'uplot'];
 /** npm passes its options to scripts through the environment. These options override those that would misdirect a nested install. */
 const INSTALL_OPTIONS = [
   '--no-dry-run',

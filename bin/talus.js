@@ -19,7 +19,7 @@ if (process.argv[2] !== 'start' && !process.env.UV_THREADPOOL_SIZE) process.env.
 const V8_FLAGS = ['--heap-growing-percent=20', '--no-allocation-site-pretenuring'];
 // Changing a flag invalidates the precompiled code of Node.js' own modules, so the large ones are loaded first.
 for (const name of ['child_process', 'crypto', 'dns', 'http2', 'zlib']) require(`node:${name}`);
-import('node:v8').then(({ setFlagsFromString }) => {
+void import('node:v8').then(({ setFlagsFromString }) => {
   for (const flag of V8_FLAGS) setFlagsFromString(flag);
   return import('../dist/src/cli/main.js');
 });

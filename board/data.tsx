@@ -29,8 +29,7 @@ type Results = KeysPage & Partial<SearchPage>;
 type Keys = KeysPage['keys'];
 /** Selects the listed keys, either by a scan or by a search. */
 type Listing =
-  | { readonly pattern: string; readonly type: string }
-  | { readonly index: string; readonly query: string };
+  { readonly pattern: string; readonly type: string } | { readonly index: string; readonly query: string };
 
 export function DataPage({ overview: { tables } }: { readonly overview: Overview }) {
   const [access, setAccess] = useState<DataAccess>({ table: 'default', user: '', password: '' });

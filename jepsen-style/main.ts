@@ -68,7 +68,7 @@ function printResults(results: readonly CheckResult[]): void {
 /** Stops all child processes on Ctrl-C. The history is kept. */
 function stopOnSignal(run: Run): () => void {
   const stop = (): void => {
-    run.stop().finally(() => process.exit(EXIT_CODES.invalid));
+    void run.stop().finally(() => process.exit(EXIT_CODES.invalid));
   };
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, stop);
   return () => {

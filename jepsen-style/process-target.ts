@@ -40,7 +40,7 @@ export class ProcessTarget implements Target {
     if (!(await once(socket, 'connect').then(Boolean, () => false))) return undefined;
     const decoder = new ReplyDecoder();
     socket.on('error', () => {}).on('close', events.closed);
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       decoder.feed(chunk);
       for (let reply = decoder.next(); reply !== undefined; reply = decoder.next()) events.reply(reply);
     });

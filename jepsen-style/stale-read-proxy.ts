@@ -78,12 +78,12 @@ export class StaleReadProxy {
       };
       socket.on('error', end).on('close', end);
     }
-    client.on('data', (chunk) => {
+    client.on('data', (chunk: Buffer) => {
       commands.push(chunk);
       for (let next = commands.next(); next; next = commands.next()) waiting.push(this.trackCommand(next));
       upstream.write(chunk);
     });
-    upstream.on('data', (chunk) => {
+    upstream.on('data', (chunk: Buffer) => {
       replies.push(chunk);
       let reply = '';
       for (let next = replies.next(); next; next = replies.next()) reply += this.reply(waiting.shift(), next);

@@ -1,13 +1,13 @@
 /** Checks that `Queue` behaves like an array. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Queue } from '../src/util/queue.js';
 
-test('items come out in FIFO order after any sequence of pushes, shifts and pops', () => {
+test('items come out in FIFO order after any sequence of pushes, shifts and pops', async () => {
   // A positive count pushes that many items, and a negative count removes them.
   const steps = fc.array(fc.integer({ min: -200, max: 200 }), { maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (counts) => {
       const queue = new Queue<number>([-1]);
       const plain = [-1];

@@ -52,7 +52,7 @@ export class RealRedis {
     private readonly socket: Socket,
   ) {
     const decoder = new ReplyDecoder();
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       decoder.feed(chunk);
       for (let reply = decoder.next(); reply !== undefined; reply = decoder.next())
         this.waiting.shift()!(reply);

@@ -61,7 +61,7 @@ export class RespClient {
     private readonly socket: Socket,
     private readonly timeoutMs: number,
   ) {
-    socket.on('data', (chunk) => this.receive(chunk));
+    socket.on('data', (chunk: Buffer) => this.receive(chunk));
     socket.on('error', (error: NodeJS.ErrnoException) => this.end(error.code ?? error.message));
     socket.on('end', () => this.end('EOF'));
     socket.on('close', () => this.end('closed'));

@@ -72,7 +72,7 @@ async function load(cluster: TalusCluster, report: Report, forMs: number): Promi
 
 /** Waits until PM has finished balancing leaders, because those term changes are not caused by load. */
 async function stableTerms(cluster: TalusCluster): Promise<number[]> {
-  for (let before = await terms(cluster); ; ) {
+  for (let before = await terms(cluster); ;) {
     await sleep(STABLE_MS);
     const after = await terms(cluster);
     if (after.join() === before.join()) return after;

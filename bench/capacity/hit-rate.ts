@@ -11,7 +11,6 @@ import { Redis } from 'ioredis';
 import { seededRandom } from '../../src/runtime/random.js';
 import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
 import { keySize } from '../../src/slot/state/usage/key-size.js';
-import { groupBy } from '../../src/util/group-by.js';
 import { runCli } from '../../testkit/in-process-cli.js';
 import { findServer, RealRedis } from '../../testkit/redis-server.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
@@ -96,7 +95,7 @@ class Trial {
       { hitPercent: 0, meanKeys: 0 },
     ];
     const serve = async (client: Redis, keys: readonly string[], result: Result): Promise<void> => {
-      const byTag = groupBy(keys, (key) => key.slice(0, key.indexOf('}') + 1));
+      const byTag = Map.groupBy(keys, (key) => key.slice(0, key.indexOf('}') + 1));
       const hits = await Promise.all([...byTag.values()].map((group) => readThrough(client, group)));
       for (const count of hits) result.hitPercent += (100 * count) / BATCH / batches;
       result.meanKeys += (await client.dbsize()) / batches;

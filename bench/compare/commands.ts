@@ -85,7 +85,7 @@ async function measureCall(meter: CpuMeter, minUs: number, one: CommandCase, siz
     ];
   });
   const rounds: number[] = [];
-  for (let totalUs = 0; rounds.length < ROUNDS.min || (totalUs < minUs && rounds.length < ROUNDS.max); ) {
+  for (let totalUs = 0; rounds.length < ROUNDS.min || (totalUs < minUs && rounds.length < ROUNDS.max);) {
     const batch = times(calls, (i) => {
       const isRenamed = Math.floor(i / keySets.length) % 2 === 1;
       return instantiate(one, rounds.length * calls + i, keySets[i % keySets.length]!, size, isRenamed);

@@ -243,7 +243,7 @@ async function connect(port: number) {
   return async ({ run }: Pattern, fill: readonly Command[]): Promise<readonly number[]> => {
     throwOnError(await client.sendAll(fill));
     const latencies: number[] = [];
-    for (const endMs = performance.now() + TURN_MS; latencies.length === 0 || performance.now() < endMs; ) {
+    for (const endMs = performance.now() + TURN_MS; latencies.length === 0 || performance.now() < endMs;) {
       const startMs = performance.now();
       const replies = await run(client, calls++, worker);
       latencies.push(performance.now() - startMs);

@@ -61,7 +61,7 @@ async function runTurn(one: ThroughputCase, ports: readonly number[], seconds: n
   const endMs = startMs + seconds * 1000;
   const latencies: number[] = [];
   const drive = async (client: PipelinedClient): Promise<void> => {
-    for (let nowMs = performance.now(); nowMs < endMs; ) {
+    for (let nowMs = performance.now(); nowMs < endMs;) {
       const replies = await Promise.all(one.operation(random).map((bytes) => client.send(bytes)));
       nowMs = performance.now();
       if (nowMs >= startMs && nowMs < endMs) latencies.push(Math.max(...replies));

@@ -31,7 +31,7 @@ const setPair = (tag: number): readonly Command[] => [set(`{${tag}}a`), set(`{${
 
 function hotKeys(random: RandomBelow): readonly string[] {
   const keys = new Set<string>();
-  for (const count = 2 + random(2); keys.size < count; ) keys.add(`hot:${random(HOT_KEYS)}`);
+  for (const count = 2 + random(2); keys.size < count;) keys.add(`hot:${random(HOT_KEYS)}`);
   return [...keys];
 }
 

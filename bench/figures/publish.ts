@@ -1,7 +1,6 @@
 /** Writes results between the `<!-- figures: NAME -->` and `<!-- end -->` lines of the pages that show them. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { groupBy } from '../../src/util/group-by.js';
 import type { Headline } from '../report.js';
 import { formatRow, type Row } from '../results.js';
 import { formatRatio, type HeadlineGroups, renderChart } from './chart.js';
@@ -24,7 +23,7 @@ export function publish(root: string, setup: string, results: readonly SectionRe
   const headlines = results.flatMap(({ group, headlines }) =>
     group === undefined ? [] : headlines.map((headline) => ({ ...headline, group })),
   );
-  const groups = groupBy(headlines, ({ group }) => group);
+  const groups = Map.groupBy(headlines, ({ group }) => group);
   const sections = Object.fromEntries(results.map((result) => [result.name, formatSection(result)]));
   const files = {
     [PAGE]: fillBlocks(join(root, PAGE), { setup, ...sections }),

@@ -48,8 +48,7 @@ class Calls {
   /** Runs a closed loop with `connections` callers, each with one call in flight. */
   async closedLoop(): Promise<void> {
     const callers = Array.from({ length: this.plan.connections }, async (_, at) => {
-      for (let hasMore = true; hasMore; )
-        hasMore = await this.once(this.sessions[at % this.sessions.length]!);
+      for (let hasMore = true; hasMore;) hasMore = await this.once(this.sessions[at % this.sessions.length]!);
     });
     await Promise.all(callers);
   }

@@ -96,7 +96,7 @@ export class PipelinedClient {
 
   private constructor(private readonly socket: Socket) {
     const scanner = new ReplyScanner((error) => this.replied(error));
-    socket.on('data', (chunk) => scanner.push(chunk));
+    socket.on('data', (chunk: Buffer) => scanner.push(chunk));
     socket.on('error', (reason) => this.end(reason));
     socket.on('close', () => this.end(new Error('the connection was closed')));
   }

@@ -38,7 +38,7 @@ export function readCorpus(count: number): {
   const random = seededRandom(1);
   const documents: CorpusDocument[] = [];
   let passes = 0;
-  for (let start = 0; documents.length < count; ) {
+  for (let start = 0; documents.length < count;) {
     let end = start;
     for (let word = 0; word < WORDS_PER_DOCUMENT && end >= 0; word++) end = text.indexOf(' ', end + 1);
     if (end >= 0) {

@@ -112,7 +112,7 @@ function withoutChunks<Action, Timed extends TimedAction<Action>>(
   chunk: number,
 ): readonly Timed[] {
   let current = history;
-  for (let from = 0; from < current.length; ) {
+  for (let from = 0; from < current.length;) {
     const remaining = dropRemovable(model, current, from, from + chunk);
     if (remaining.length < current.length && isIllegal(model, remaining)) current = remaining;
     else from += chunk;

@@ -57,7 +57,7 @@ export class S3Store implements BackupStore {
   async list(prefix: string, after = ''): Promise<readonly string[]> {
     const names: string[] = [];
     const start = after === '' ? {} : { 'start-after': this.settings.prefix + after };
-    for (let token = ''; ; ) {
+    for (let token = ''; ;) {
       const continuation = token === '' ? start : { 'continuation-token': token };
       const query = { 'list-type': '2', prefix: this.settings.prefix + prefix, ...continuation };
       const page = (await this.sendWithRetries({ method: 'GET', key: '', query }))?.toString() ?? '';

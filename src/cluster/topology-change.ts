@@ -8,7 +8,6 @@
  *
  * Invariant: `applyTopologyChange(before, diffTopology(before, after))` equals `after`.
  */
-import { groupBy } from '../util/group-by.js';
 import { FIRST_LEVEL, TABLE_CHANGES_LEVEL } from './features.js';
 import {
   applyTableChange,
@@ -134,7 +133,7 @@ function tablesAfter(before: Topology, change: TopologyChange): readonly TableIn
     const { tableId } = tableChange.settings;
     changed.set(tableId, applyTableChange(known.get(tableId)!, tableChange));
   }
-  for (const [tableId, changes] of groupBy(change.groups, ({ tableId }) => tableId)) {
+  for (const [tableId, changes] of Map.groupBy(change.groups, ({ tableId }) => tableId)) {
     const table = changed.get(tableId) ?? known.get(tableId)!;
     const groups = table.groups.slice();
     for (const { slot, group } of changes) groups[slot] = group;

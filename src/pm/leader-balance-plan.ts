@@ -13,7 +13,6 @@
  * Each table is balanced first. The totals over all tables are then balanced, using only edges that do not
  * make any table less balanced.
  */
-import { groupBy } from '../util/group-by.js';
 
 export interface GroupLeadership {
   readonly groupId: number;
@@ -54,7 +53,7 @@ export function balanceLeaders(
   movesMax = Number.POSITIVE_INFINITY,
 ): ReadonlyMap<number, number> {
   const assignment = new LeaderAssignment(groups, movesMax);
-  const byTable = groupBy(groups, ({ tableId }) => tableId);
+  const byTable = Map.groupBy(groups, ({ tableId }) => tableId);
   for (const tableId of assignment.tableIds())
     assignment.balance(byTable.get(tableId)!, assignment.countsForTable(tableId));
   assignment.balance(groups, assignment.overall, (group, to) => assignment.keepsTableBalanced(group, to));

@@ -19,7 +19,6 @@ import { matchesDesiredMembers } from '../cluster/group-members.js';
 import { userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, ReplicaReport, TransferOrder } from '../cluster/topology.js';
 import type { Env } from '../runtime/env.js';
-import { groupBy } from '../util/group-by.js';
 import { reportedMismatches } from './consistency/mismatches.js';
 import { placeLeaders } from './leader-balance-plan.js';
 import { type LoadedLeadership, planLeaderSwap } from './leader-swap.js';
@@ -93,7 +92,7 @@ export class LeaderBalancer {
       this.cooldownUntilMs.set(groupId, nowMs + TRANSFER_COOLDOWN_MS);
       this.pending.set(groupId, { toNodeId, untilMs: nowMs + TRANSFER_PENDING_MS });
     }
-    return groupBy(orders, ({ groupId }) => this.nodeRegistry.leaderOf(groupId)!.nodeId);
+    return Map.groupBy(orders, ({ groupId }) => this.nodeRegistry.leaderOf(groupId)!.nodeId);
   }
 
   /**

@@ -36,8 +36,7 @@ export type StoreWrite =
   | { readonly kind: 'delete'; readonly key: string };
 
 export type TxnResult =
-  | { readonly kind: 'committed'; readonly revision: number }
-  | { readonly kind: 'conflict' };
+  { readonly kind: 'committed'; readonly revision: number } | { readonly kind: 'conflict' };
 
 export interface StoreView {
   /** The revision of the store at the time of the read. */

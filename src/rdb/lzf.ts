@@ -30,7 +30,7 @@ export function decompressLzf(compressed: Buffer, length: number): Buffer {
     let reference = to - ((control & 31) << 8) - compressed[from++]! - 1;
     if (reference < 0 || to + count > length) throw corruptData();
     // Copy one byte at a time, because the source may overlap the bytes being written.
-    for (const end = to + count; to < end; ) out[to++] = out[reference++]!;
+    for (const end = to + count; to < end;) out[to++] = out[reference++]!;
   }
   if (to !== length) throw corruptData();
   return out;

@@ -17,7 +17,7 @@ import type { ClientMemory } from './client-memory.js';
 import { Connection, type RequestHandler } from './connection.js';
 import { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionLimits } from './limits.js';
-import { type ReadSocket, readAsStream, readShared } from './shared-reads.js';
+import { type ReadSocket, readAsStream, readShared, socketFromHandle } from './shared-reads.js';
 import { closeGracefully, descriptorOf, SocketStream } from './socket-stream.js';
 import { ReplyWriter } from './writer.js';
 
@@ -126,8 +126,8 @@ export class RespServer {
    * its libuv handle, from which nothing has been read.
    */
   adopt(handle: object): void {
-    const options = { handle, allowHalfOpen: true, pauseOnCreate: true, readable: true, writable: true };
-    this.listener.emit('connection', new net.Socket(options));
+    const options = { allowHalfOpen: true, pauseOnCreate: true, readable: true, writable: true };
+    this.listener.emit('connection', socketFromHandle(handle, options));
   }
 
   /** The port that the server listens on, or 0 if it is not listening. */

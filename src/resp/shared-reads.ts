@@ -22,6 +22,11 @@ export interface ReadSocket {
   read(received: (chunk: Buffer) => void): void;
 }
 
+/** Wraps a libuv handle in a socket. The declared type of the `handle` option admits only a `BoundSocket`. */
+export function socketFromHandle(handle: object, options: net.SocketConstructorOpts): net.Socket {
+  return new net.Socket({ ...options, handle: handle as net.BoundSocket });
+}
+
 export function readAsStream(socket: net.Socket): ReadSocket {
   return { socket, read: (received) => socket.on('data', received).resume() };
 }
@@ -42,8 +47,7 @@ export function readShared(accepted: net.Socket & { _handle?: unknown }): ReadSo
     receiver?.(chunk);
     return true;
   };
-  const options = { handle, allowHalfOpen: true, onread: { buffer, callback } };
-  const socket = new net.Socket(options);
+  const socket = socketFromHandle(handle, { allowHalfOpen: true, onread: { buffer, callback } });
   const read = (received: (chunk: Buffer) => void): void => {
     receiver = received;
     socket.resume();

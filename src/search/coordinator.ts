@@ -312,7 +312,7 @@ export class Coordinator {
   private async readSlot<Result>(ask: Ask, read: SlotRead): Promise<SlotAnswer<Result>> {
     const { env, hasSegments } = this.table;
     const newId = (): number => env.random.u32() * 2 ** 20 + env.random.below(2 ** 20);
-    for (let [id, hits] = [newId(), [] as unknown[]]; ; ) {
+    for (let [id, hits] = [newId(), [] as unknown[]]; ;) {
       const reply = requireMessage(
         await this.inTime(
           ask(encodeMessage(hasSegments ? { ...read, call: { id, received: hits.length } } : read)),

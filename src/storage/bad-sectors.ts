@@ -12,7 +12,7 @@ const BAD_PAGE = Buffer.alloc(PAGE_BYTES, 0xff);
 /** Reads a file page by page. Unreadable pages are replaced with bytes that fail every checksum. */
 export async function readAroundBadSectors(files: Pick<Files, 'read'>, path: string): Promise<Buffer> {
   const pages: Buffer[] = [];
-  for (let badPages = 0; badPages < BAD_PAGES_MAX; ) {
+  for (let badPages = 0; badPages < BAD_PAGES_MAX;) {
     const page = await files.read(path, pages.length * PAGE_BYTES, PAGE_BYTES).catch(ignoreBadSector);
     pages.push(page ?? BAD_PAGE);
     badPages = page === undefined ? badPages + 1 : 0;

@@ -92,7 +92,7 @@ function compressFragment(length: number, predictsMatches: boolean): number {
   let to = length;
   let literalFrom = 0;
   let matches = 0;
-  for (let at = 1, misses = 0; at <= lastWord; ) {
+  for (let at = 1, misses = 0; at <= lastWord;) {
     const word = words.getInt32(at, true);
     const hash = Math.imul(word, 0x1e35a7bd) >>> (32 - HASH_BITS);
     const candidate = positions[hash]!;
@@ -216,7 +216,7 @@ function decodeElements(
   wantedBytes: number,
 ): number {
   let filled = 0;
-  for (let at = start; at < end && filled < wantedBytes; ) {
+  for (let at = start; at < end && filled < wantedBytes;) {
     const head = words.getInt32(at++, true);
     const kind = head & 3;
     let length = 1 + ((head & 0xff) >> 2);

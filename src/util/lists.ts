@@ -27,7 +27,7 @@ export function minOf(numbers: Iterable<number>, ceiling = Number.POSITIVE_INFIN
 /** Binary search: returns the first index below `length` for which `isBefore` is false, or else `length`. */
 export function partitionPoint(length: number, isBefore: (index: number) => boolean): number {
   let low = 0;
-  for (let high = length; low < high; ) {
+  for (let high = length; low < high;) {
     const middle = (low + high) >>> 1;
     if (isBefore(middle)) low = middle + 1;
     else high = middle;

@@ -112,7 +112,7 @@ export class SortedSet<Item extends object | number> {
   /** Returns the index of the node's first item that does not sort before `item`. */
   private search({ items, ranks }: Node<Item>, rank: number, item: Item): number {
     let low = 0;
-    for (let high = ranks.length; low < high; ) {
+    for (let high = ranks.length; low < high;) {
       const middle = (low + high) >>> 1;
       const other = ranks[middle]!;
       if (other < rank || (other === rank && this.order.compare(items[middle]!, item) < 0)) low = middle + 1;

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { extendToConsistentCut, type TxnLogRecord } from '../../src/backup/restore/consistent-cut.js';
 
 const SLOTS = 4;
@@ -40,10 +40,10 @@ function historyOf(
   return records;
 }
 
-test('for any requested cut, a resolution is included only with its commit, and a commit only with all its locks', () => {
+test('for any requested cut, a resolution is included only with its commit, and a commit only with all its locks', async () => {
   const slot = fc.nat(SLOTS - 1);
   const txnsArbitrary = fc.array(fc.tuple(slot, slot), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(txnsArbitrary, fc.array(fc.nat(20), { minLength: SLOTS, maxLength: SLOTS }), (txns, ends) => {
       const records = historyOf(txns);
       const requested = new Map(ends.map((end, groupId) => [groupId, end]));

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createServer, type Server, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Commands } from '../../bench/load/commands.js';
 import { Histogram } from '../../bench/load/histogram.js';
 import type { LoadPlan } from '../../bench/load/plan.js';
@@ -34,9 +34,9 @@ function parsed(bytes: Buffer): readonly (readonly string[])[] {
   return requests;
 }
 
-test('a quantile is accurate to one bucket, and never exceeds the maximum', () => {
+test('a quantile is accurate to one bucket, and never exceeds the maximum', async () => {
   const values = fc.array(fc.double({ min: 0, max: 100_000, noNaN: true }), { minLength: 1, maxLength: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(values, fc.constantFrom(0.5, 0.99, 1), (latencies, share) => {
       const histogram = new Histogram();
       for (const ms of latencies) histogram.add(ms);
@@ -49,7 +49,7 @@ test('a quantile is accurate to one bucket, and never exceeds the maximum', () =
   );
 });
 
-test('replies, errors and zeros are counted wherever the stream is split', () => {
+test('replies, errors and zeros are counted wherever the stream is split', async () => {
   const replies = [
     '+OK\r\n',
     ':12\r\n',
@@ -62,7 +62,7 @@ test('replies, errors and zeros are counted wherever the stream is split', () =>
     '*2\r\n$1\r\nf\r\n$12\r\n*0\r\n$-1\r\nabc\r\n',
   ];
   const streams = fc.array(fc.constantFrom(...replies), { minLength: 1, maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(streams, fc.integer({ min: 1, max: 9 }), (sent, step) => {
       const bytes = Buffer.from(sent.join(''));
       const scanner = new ReplyScanner();
@@ -136,7 +136,7 @@ class MockServer {
       this.sockets.add(socket);
       socket.on('error', () => {});
       const parser = new RequestParser();
-      socket.on('data', (chunk) => {
+      socket.on('data', (chunk: Buffer) => {
         parser.feed(chunk);
         let reply = '';
         for (let argv = parser.next(); argv !== undefined; argv = parser.next()) {

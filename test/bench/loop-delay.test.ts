@@ -8,7 +8,7 @@ test('every interval is sampled, both while the loop is idle and while it is sta
   const delays = recordLoopDelay();
   const startMs = performance.now();
   await sleep(300);
-  for (const stallStartMs = performance.now(); performance.now() - stallStartMs < 100; );
+  for (const stallStartMs = performance.now(); performance.now() - stallStartMs < 100;);
   await sleep(50);
   const samplesMax = (performance.now() - startMs) / STEP_MS;
   const counts = delays.take();

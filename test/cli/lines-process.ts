@@ -26,4 +26,4 @@ for (const args of JSON.parse(process.argv[2]!) as readonly (readonly string[])[
   }
   process.send!({ stdout: printed, error } satisfies LineOutcome);
 }
-process.disconnect();
+process.disconnect!();

@@ -192,7 +192,7 @@ async function callWithRetry(
   argv: readonly string[],
 ): Promise<Exclude<RespReply, { kind: 'error' }>> {
   let last = '';
-  for (const deadlineMs = performance.now() + REPLY_MS_MAX; performance.now() < deadlineMs; ) {
+  for (const deadlineMs = performance.now() + REPLY_MS_MAX; performance.now() < deadlineMs;) {
     const outcome = await callOnce(address, TIMEOUT_MS, argv);
     if (outcome.kind === 'ok') return outcome.reply;
     last = JSON.stringify(outcome);

@@ -69,7 +69,7 @@ test('a subscriber that stops reading is disconnected and logged, and other subs
   slow.socket.pause();
   const payload = 'x'.repeat(65_536);
   const publisher = await RawSocket.connect(cluster.respPort(2));
-  for (let sent = 0; sent < FLOOD_BYTES; ) {
+  for (let sent = 0; sent < FLOOD_BYTES;) {
     for (let count = 0; count < 8; count++, sent += payload.length)
       publisher.write(request('PUBLISH', 'flood', payload));
     assert.ok(await waitUntil(() => quick.bytes > sent, WAIT_MS_MAX, 1));

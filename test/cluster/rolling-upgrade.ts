@@ -34,7 +34,7 @@ export class Writer {
   }
 
   private async run(): Promise<void> {
-    for (let at = 0; !this.stopped; ) {
+    for (let at = 0; !this.stopped;) {
       const client = await this.cluster.connect(this.node).catch(() => undefined);
       while (client !== undefined && !this.stopped) {
         const member = `${this.node}:${at++}`;

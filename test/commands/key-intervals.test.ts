@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { encodeBounds, intervalForPattern, parseInterval } from '../../src/commands/keys/key-intervals.js';
 import { globMatches } from '../../src/commands/util/glob.js';
 import { containsKey, isWithin } from '../../src/slot/model/position.js';
@@ -12,8 +12,8 @@ import { containsKey, isWithin } from '../../src/slot/model/position.js';
 const text = fc.array(fc.constantFrom(...'ab*?[]\\^-'.split(''), '\xfe', '\xff', '\0'), { maxLength: 6 });
 const bytesOf = (characters: readonly string[]): Buffer => Buffer.from(characters.join(''), 'latin1');
 
-test("every key that matches a pattern is in the pattern's interval", () => {
-  fc.assert(
+test("every key that matches a pattern is in the pattern's interval", async () => {
+  await fc.assert(
     fc.property(text, text, (pattern, name) => {
       const [glob, key] = [bytesOf(pattern), bytesOf(name)];
       assert.ok(!globMatches(glob, key) || containsKey(intervalForPattern(glob), key));

@@ -91,7 +91,7 @@ function difference(found: string, wanted: string): string | undefined {
 function copyChunks(slot: InMemorySlot, from: string, to: string): void {
   const family = slot.execute(splitArgs(`type ${from}`));
   const start = plain(family) === 'MBbloom--' ? 'bf' : 'cf';
-  for (let at = '0'; ; ) {
+  for (let at = '0'; ;) {
     const reply = slot.execute(splitArgs(`${start}.scandump ${from} ${at}`));
     assert.ok(reply.kind === 'array');
     const [next, data] = reply.items;

@@ -81,7 +81,7 @@ export class RedisEvents {
     private readonly subscriber: Socket,
   ) {
     const decoder = new ReplyDecoder();
-    subscriber.on('data', (chunk) => {
+    subscriber.on('data', (chunk: Buffer) => {
       decoder.feed(chunk);
       for (let reply = decoder.next(); reply !== undefined; reply = decoder.next()) this.handleMessage(reply);
     });

@@ -65,7 +65,7 @@ test('a live import resumes after a broken connection, and finishes when the wri
   await eventually('the import has noticed the broken connection', () => /; retrying/.test(importer.stderr));
   await writers.stop();
   const { code, stdout, stderr } = await importer.done;
-  proxy.close();
+  await proxy.close();
   assert.equal(code, 0, stderr);
   assert.match(stdout, /imported everything up to replication offset \d+$/m);
   assert.doesNotMatch(stderr, /starting a new full sync/);

@@ -36,7 +36,7 @@ export class ScriptedSource {
       this.sockets.add(socket);
       const parser = new RequestParser();
       socket.on('error', () => {});
-      socket.on('data', (chunk) => {
+      socket.on('data', (chunk: Buffer) => {
         parser.feed(chunk);
         for (let argv = parser.next(); argv !== undefined; argv = parser.next()) this.reply(socket, argv);
       });

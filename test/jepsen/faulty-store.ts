@@ -46,7 +46,7 @@ export class FaultyStore {
     const transaction: string[][] = [];
     this.sockets.add(socket);
     socket.on('error', () => {});
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       parser.push(chunk);
       let replies = '';
       for (let next = parser.next(); next; next = parser.next())

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { findSplitCandidates, LoadSplitSampler } from '../../src/node/stats/load-split-sampler.js';
 import { chooseLoadSplitKey } from '../../src/pm/slots/load-split-key.js';
 import { ALL_HASH_SLOTS, ALL_NAMES } from '../../src/slot/model/position.js';
@@ -35,8 +35,8 @@ function command(uses: LoadSplitSampler, ...keys: readonly string[]): void {
   uses.endCommand();
 }
 
-test('each sample is left of, right of or across a candidate, and the counts are monotonic', () => {
-  fc.assert(
+test('each sample is left of, right of or across a candidate, and the counts are monotonic', async () => {
+  await fc.assert(
     fc.property(fc.array(use, { maxLength: 200 }), interval, (uses, own) => {
       const all = uses.filter(({ from, to }) => from >= own.from && to < own.to);
       const within = all.slice(Math.floor(all.length / 2));
@@ -53,8 +53,8 @@ test('each sample is left of, right of or across a candidate, and the counts are
   );
 });
 
-test('the chosen split key separates few samples, and leaves load on both sides', () => {
-  fc.assert(
+test('the chosen split key separates few samples, and leaves load on both sides', async () => {
+  await fc.assert(
     fc.property(fc.array(use, { minLength: 100, maxLength: 400 }), (all) => {
       const best = chooseLoadSplitKey(findSplitCandidates(all, ALL_HASH_SLOTS), ALL_HASH_SLOTS);
       const uses = all.slice(Math.floor(all.length / 2));

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type GroupProgress,
   isAsDesired,
@@ -186,7 +186,7 @@ class ModelGroup {
 
 const STEPS_MAX = 60;
 
-test('reaches any desired membership on live nodes, and always keeps a live quorum', () => {
+test('reaches any desired membership on live nodes, and always keeps a live quorum', async () => {
   const live = situation.filter(({ voters, desired, dead }) => {
     // Exclude the one impossible change: replacing the only voter with a new member on the same node.
     const isImpossible =
@@ -195,7 +195,7 @@ test('reaches any desired membership on live nodes, and always keeps a live quor
       desired.every((member) => !dead.has(nodeIdOf(member))) && (!isImpossible || desired[0] === voters[0])
     );
   });
-  fc.assert(
+  await fc.assert(
     fc.property(live, (at) => {
       const group = new ModelGroup(at);
       for (let step = 0; step < STEPS_MAX && !group.settled; step++) group.step();
@@ -206,8 +206,8 @@ test('reaches any desired membership on live nodes, and always keeps a live quor
   );
 });
 
-test('with nodes down, the planner makes only safe changes and then waits', () => {
-  fc.assert(
+test('with nodes down, the planner makes only safe changes and then waits', async () => {
+  await fc.assert(
     fc.property(situation, (at) => {
       const group = new ModelGroup(at);
       let waits = 0;

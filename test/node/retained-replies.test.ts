@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RetainedReplies } from '../../src/node/replicas/retained-replies.js';
 import { bulk } from '../../src/resp/reply.js';
 import { MemoryAccount } from '../../src/runtime/memory/account.js';
@@ -51,14 +51,14 @@ test('an origin whose low-water mark is stuck does not evict the replies of othe
   assert.ok(store.evictedUpTo(2) > 900);
 });
 
-test('the store stays within its limit, and every write that may be asked about is either found or known to be evicted', () => {
+test('the store stays within its limit, and every write that may be asked about is either found or known to be evicted', async () => {
   const write = fc.record({
     origin: fc.nat(2),
     sequence: fc.integer({ min: 1, max: 300 }),
     lag: fc.nat(300),
     bytes: fc.nat(3000),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(write, { maxLength: 200, size: 'max' }), (writes) => {
       const store = new RetainedReplies(LIMIT, new MemoryAccount('retained'));
       const marks = [0, 0, 0];

@@ -1,7 +1,7 @@
 /** Tests how a session's commands are routed to leaders: ordering, retries and timeouts. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { bulk } from '../../src/resp/reply.js';
 import { GROUP, RouterHarness, SELF, type Sent } from './router-harness.js';
 
@@ -440,7 +440,7 @@ test('in any order of events, each command gets one reply, is pending at one lea
     fc.record({ kind: fc.constant('down' as const), node: fc.integer({ min: 2, max: 3 }) }),
     fc.record({ kind: fc.constant('pass' as const), ms: fc.nat(700) }),
   );
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+  const property = fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
     const harness = new RouterHarness({ requestTimeoutMs: 60_000, noLeaderTimeoutMs: 2000 });
     const open: Sent[] = [];
     const executed: number[] = [];

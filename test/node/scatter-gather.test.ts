@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { lookupCommand, type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import type { RouteOutcome } from '../../src/node/routing/route.js';
 import { firstCursorIn, toTableScanReply } from '../../src/node/routing/scan-routing.js';
@@ -72,9 +72,9 @@ test('commands are never split in a table with one slot', () => {
   }
 });
 
-test('MGET returns values in request order, even with repeated keys', () => {
+test('MGET returns values in request order, even with repeated keys', async () => {
   const arg = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f', '{a}1');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(arg, { minLength: 1, maxLength: 12 }), (keys) => {
       const line = `mget ${keys.join(' ')}`;
       if (plan(line).kind === 'one') return;

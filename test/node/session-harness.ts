@@ -279,7 +279,7 @@ export class Client<Handler = ClientSession> {
     const from = this.stream.text.length;
     this.connection.received(Buffer.from(lines.map((line) => `${line}\r\n`).join('')));
     let quiet = 0;
-    for (let seen = from; quiet < 20; ) {
+    for (let seen = from; quiet < 20;) {
       await turn();
       // A password check runs off the event loop, so keep waiting while requests are in flight.
       quiet = this.stream.text.length > seen || this.connection.requestsInFlight > 0 ? 0 : quiet + 1;

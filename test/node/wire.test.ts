@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodePayload, encodePayload, isAtomic, type Payload } from '../../src/node/routing/payload.js';
 import { restoreErrorKind } from '../../src/node/routing/peer-reply.js';
 import {
@@ -81,9 +81,11 @@ const reply: fc.Arbitrary<WireReply> = fc.oneof(
   ) as fc.Arbitrary<WireReply>,
 );
 
-test('requests and replies round-trip', () => {
-  fc.assert(fc.property(request, (one) => assert.deepEqual(decodeRequest(encodeRequest(one)), one)));
-  fc.assert(fc.property(reply, (one) => assert.deepEqual(decodeReplyMessage(encodeReplyMessage(one)), one)));
+test('requests and replies round-trip', async () => {
+  await fc.assert(fc.property(request, (one) => assert.deepEqual(decodeRequest(encodeRequest(one)), one)));
+  await fc.assert(
+    fc.property(reply, (one) => assert.deepEqual(decodeReplyMessage(encodeReplyMessage(one)), one)),
+  );
 });
 
 test('a negative remaining time is sent as zero', () => {
@@ -101,7 +103,7 @@ test('a negative remaining time is sent as zero', () => {
   assert.equal(back.kind === 'execute' && back.remainingMs, 0);
 });
 
-test('truncated, mutated and random messages either decode or throw FormatError', () => {
+test('truncated, mutated and random messages either decode or throw FormatError', async () => {
   const encoded = fc.oneof(request.map(encodeRequest), reply.map(encodeReplyMessage));
   const change = fc.array(fc.tuple(fc.nat(60), fc.integer({ min: 0, max: 255 })), { maxLength: 3 });
   const tampered = fc.tuple(encoded, change, fc.nat(80)).map(([message, changes, length]) => {
@@ -110,7 +112,7 @@ test('truncated, mutated and random messages either decode or throw FormatError'
     return mutated.subarray(0, length);
   });
   const noise = fc.uint8Array({ maxLength: 40 }).map((one) => Buffer.from([1, ...one]));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(tampered, noise), (message) => {
       for (const decode of [decodeRequest, decodeReplyMessage]) {
         try {

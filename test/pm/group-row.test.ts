@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { GroupInfo } from '../../src/cluster/topology.js';
 import { decodeGroupRow, encodeGroupRow } from '../../src/pm/group-row.js';
 
@@ -25,8 +25,8 @@ const group: fc.Arbitrary<GroupInfo> = fc.oneof(
   fc.record({ ...changed, recovery }, PLAIN),
 );
 
-test('a group survives a round trip through its row and JSON', () => {
-  fc.assert(
+test('a group survives a round trip through its row and JSON', async () => {
+  await fc.assert(
     fc.property(group, (original) => {
       assert.deepEqual(decodeGroupRow(JSON.parse(JSON.stringify(encodeGroupRow(original)))), original);
     }),

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { balanceLeaders, type GroupLeadership, placeLeaders } from '../../src/pm/leader-balance-plan.js';
 
 function leadersAfter(
@@ -38,8 +38,8 @@ const freeGroups = fc
     return { all, groups };
   });
 
-test('leader counts differ by at most one, per table and overall', () => {
-  fc.assert(
+test('leader counts differ by at most one, per table and overall', async () => {
+  await fc.assert(
     fc.property(freeGroups, ({ all, groups }) => {
       const leaders = leadersAfter(groups, balanceLeaders(groups));
       assert.ok(spread(leaders, all) <= 1, 'overall');
@@ -51,8 +51,8 @@ test('leader counts differ by at most one, per table and overall', () => {
   );
 });
 
-test('balancing one table needs no more transfers than there are surplus leaders', () => {
-  fc.assert(
+test('balancing one table needs no more transfers than there are surplus leaders', async () => {
+  await fc.assert(
     fc.property(freeGroups, ({ all, groups }) => {
       const table = groups.map((group) => ({ ...group, tableId: 0 }));
       const minimum = Math.floor(table.length / all.length);
@@ -64,8 +64,8 @@ test('balancing one table needs no more transfers than there are surplus leaders
   );
 });
 
-test('a balanced cluster needs no further transfers', () => {
-  fc.assert(
+test('a balanced cluster needs no further transfers', async () => {
+  await fc.assert(
     fc.property(freeGroups, ({ groups }) => {
       const leaders = leadersAfter(groups, balanceLeaders(groups));
       const balanced = groups.map((group, index) => ({ ...group, leaderNodeId: leaders[index]! }));
@@ -74,7 +74,7 @@ test('a balanced cluster needs no further transfers', () => {
   );
 });
 
-test('for any replica sets, leadership moves only to replicas and no single transfer would improve the result', () => {
+test('for any replica sets, leadership moves only to replicas and no single transfer would improve the result', async () => {
   const groupsOf = fc.array(
     fc.tuple(
       fc.integer({ min: 0, max: 2 }),
@@ -82,7 +82,7 @@ test('for any replica sets, leadership moves only to replicas and no single tran
     ),
     { minLength: 1, maxLength: 40 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(groupsOf, (rows) => {
       const groups = rows.map(
         ([tableId, set], groupId): GroupLeadership => ({
@@ -129,8 +129,8 @@ test('the number of transfers is limited', () => {
   assert.equal(balanceLeaders(groups, 10).size, 10);
 });
 
-test('a preferred node leads all of its groups, and the other groups are balanced', () => {
-  fc.assert(
+test('a preferred node leads all of its groups, and the other groups are balanced', async () => {
+  await fc.assert(
     fc.property(freeGroups, fc.integer({ min: 1, max: 7 }), ({ all, groups }, preferred) => {
       const held = groups.map((group, at) =>
         at % 3 === 0 ? withoutTarget(group, preferred, all) : { ...group, tableId: 0 },

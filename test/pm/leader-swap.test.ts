@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type LoadedLeadership, planLeaderSwap } from '../../src/pm/leader-swap.js';
 import { SlotLoads, SustainedLoads } from '../../src/pm/nodes/slot-loads.js';
 
@@ -25,7 +25,7 @@ function afterSwap(groups: readonly LoadedLeadership[]): readonly LoadedLeadersh
   return groups.map((group) => ({ ...group, leaderNodeId: moves.get(group.groupId) ?? group.leaderNodeId }));
 }
 
-test('each swap reduces the load of the busiest node and preserves leader counts, until no swap is worthwhile', () => {
+test('each swap reduces the load of the busiest node and preserves leader counts, until no swap is worthwhile', async () => {
   const groupArbitrary = fc.record({
     tableId: fc.integer({ min: 1, max: 2 }),
     others: fc.subarray(NODES),
@@ -46,7 +46,7 @@ test('each swap reduces the load of the busiest node and preserves leader counts
       groups = after;
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('hot slots that are all led by one node are spread out', () => {

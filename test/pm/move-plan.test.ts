@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Move, type MoveGroup, type MoveNode, planMoves } from '../../src/pm/operations/move-plan.js';
 
 function node(
@@ -59,8 +59,8 @@ const cluster = fc
     return { nodes, groups };
   });
 
-test('replicas of a slot stay on separate machines, move only to eligible nodes, and need no further moves afterwards', () => {
-  fc.assert(
+test('replicas of a slot stay on separate machines, move only to eligible nodes, and need no further moves afterwards', async () => {
+  await fc.assert(
     fc.property(cluster, ({ nodes, groups }) => {
       const byId = new Map(nodes.map((item) => [item.nodeId, item]));
       const { moves, stuck } = planMoves(nodes, groups, { even: true });
@@ -158,9 +158,9 @@ function applyMovesIndexed(groups: readonly MoveGroup[], moves: readonly Move[])
   return groups.map((group) => applyMoves([group], movesByGroup.get(group.groupId) ?? [])[0]!);
 }
 
-test('a rebalance comes to an end although the weights of equally large slots fluctuate', () => {
-  const noise = fc.infiniteStream(fc.double({ min: 2.99, max: 3.01, noNaN: true }));
-  fc.assert(
+test('a rebalance comes to an end although the weights of equally large slots fluctuate', async () => {
+  const noise = fc.iterator(fc.double({ min: 2.99, max: 3.01, noNaN: true }), { minLength: Infinity });
+  await fc.assert(
     fc.property(
       fc.integer({ min: 4, max: 7 }),
       fc.integer({ min: 2, max: 9 }),
@@ -179,8 +179,8 @@ test('a rebalance comes to an end although the weights of equally large slots fl
   );
 });
 
-test('after a rebalance, no replica could move to a zone with fewer replicas of its slot', () => {
-  fc.assert(
+test('after a rebalance, no replica could move to a zone with fewer replicas of its slot', async () => {
+  await fc.assert(
     fc.property(cluster, ({ nodes, groups }) => {
       const accepting = nodes.filter(({ role }) => role === 'accepting');
       for (const { nodeIds } of applyMoves(groups, planMoves(nodes, groups, { even: true }).moves)) {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { countMachines, type PlacementNode, planPlacement } from '../../src/pm/replica-placement.js';
 
 const slots = fc.integer({ min: 1, max: 200 });
@@ -25,9 +25,9 @@ function spread(counts: ReadonlyMap<number, number>, nodes: readonly PlacementNo
   return Math.max(...all) - Math.min(...all);
 }
 
-test('each replica set has the requested number of distinct members', () => {
+test('each replica set has the requested number of distinct members', async () => {
   const hosts = fc.array(fc.constantFrom('h1', 'h2', 'h3', 'h4'), { minLength: 7, maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(hosts, slots, replicas, (names, slotCount, replicaCount) => {
       const sets = planPlacement({ nodes: nodesOf(names), slots: slotCount, replicas: replicaCount });
       assert.equal(sets.length, slotCount);
@@ -36,8 +36,8 @@ test('each replica set has the requested number of distinct members', () => {
   );
 });
 
-test('on equal nodes, replica counts and initial leader counts differ by at most one', () => {
-  fc.assert(
+test('on equal nodes, replica counts and initial leader counts differ by at most one', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 7, max: 15 }), slots, replicas, (nodeCount, slotCount, replicaCount) => {
       const nodes = nodesOf([...Array(nodeCount).keys()].map((n) => `h${n}`));
       const sets = planPlacement({ nodes, slots: slotCount, replicas: replicaCount });
@@ -47,12 +47,12 @@ test('on equal nodes, replica counts and initial leader counts differ by at most
   );
 });
 
-test('replicas of a slot share a zone or a host only if there are fewer zones or hosts than replicas', () => {
+test('replicas of a slot share a zone or a host only if there are fewer zones or hosts than replicas', async () => {
   const pairs = fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.integer({ min: 1, max: 3 })), {
     minLength: 5,
     maxLength: 12,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(pairs, fc.constantFrom(1, 3, 5), (locations, replicaCount) => {
       const zones = locations.map(([zone]) => zone);
       const hosts = locations.map(([zone, number]) => `${zone}${number}`);

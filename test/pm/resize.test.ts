@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { planPlacement } from '../../src/pm/replica-placement.js';
 import { planResize, type ResizeNode } from '../../src/pm/replicas/resize.js';
 
@@ -50,8 +50,8 @@ const scenario = fc.record({
   after: counts,
 });
 
-test('a replica set only gains or only loses members, and ends with the requested number of distinct members', () => {
-  fc.assert(
+test('a replica set only gains or only loses members, and ends with the requested number of distinct members', async () => {
+  await fc.assert(
     fc.property(scenario, ({ nodes: count, slots, before, after }) => {
       const nodes = nodesOf(count);
       const sets = initialSets(nodes, slots, before);
@@ -64,8 +64,8 @@ test('a replica set only gains or only loses members, and ends with the requeste
   );
 });
 
-test('on equal nodes, replica counts differ by at most one after a resize and after reverting it', () => {
-  fc.assert(
+test('on equal nodes, replica counts differ by at most one after a resize and after reverting it', async () => {
+  await fc.assert(
     fc.property(scenario, ({ nodes: count, slots, before, after }) => {
       const nodes = nodesOf(count);
       const there = resized(nodes, initialSets(nodes, slots, before), after);
@@ -77,9 +77,9 @@ test('on equal nodes, replica counts differ by at most one after a resize and af
   );
 });
 
-test('replicas share a zone only if there are fewer zones than replicas', () => {
+test('replicas share a zone only if there are fewer zones than replicas', async () => {
   const zones = fc.array(fc.constantFrom('a', 'b', 'c'), { minLength: 7, maxLength: 10 });
-  fc.assert(
+  await fc.assert(
     fc.property(zones, fc.constantFrom(1, 3), fc.constantFrom(3, 5), (names, before, after) => {
       const nodes = nodesOf(names.length).map((node, at) => ({ ...node, zone: names[at]! }));
       const zoneOf = (nodeId: number): string => names[nodeId - 1]!;
@@ -116,8 +116,8 @@ test('a node with many replicas of other tables gains fewer replicas and loses t
   assert.ok(resized(nodes, [[1, 2, 3]], 1).every((set) => !set.includes(1)));
 });
 
-test('a new member never shares a machine with an existing one, even if that would balance the load', () => {
-  fc.assert(
+test('a new member never shares a machine with an existing one, even if that would balance the load', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 60 }), fc.nat({ max: 5 }), (slots, heavy) => {
       const nodes = nodesOf(15).map((node, at) => ({
         ...node,

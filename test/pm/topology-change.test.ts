@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, NodeInfo, TableInfo, Topology } from '../../src/cluster/topology.js';
 import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-change.js';
@@ -46,8 +46,8 @@ const topology: fc.Arbitrary<Topology> = fc
     ...(removedNodeIds && { removedNodeIds }),
   }));
 
-test('applying the diff of two topologies to the first yields the second', () => {
-  fc.assert(
+test('applying the diff of two topologies to the first yields the second', async () => {
+  await fc.assert(
     fc.property(topology, topology, fc.constantFrom(2, TABLE_CHANGES_LEVEL), (before, next, featureLevel) => {
       const after = { ...next, epoch: 2, featureLevel };
       assert.deepEqual(applyTopologyChange(before, diffTopology(before, after)), after);

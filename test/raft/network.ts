@@ -200,7 +200,7 @@ export class Network {
 
   /** Advances time in small steps, ticking and settling after each. */
   advance(spanMs: number, stepMs = 10): void {
-    for (const endMs = this.nowMs + spanMs; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + spanMs; this.nowMs < endMs;) {
       this.nowMs += stepMs;
       for (const { raft, running } of this.members.values()) if (running) raft.tick(this.nowMs);
       this.settle();

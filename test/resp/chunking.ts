@@ -20,7 +20,7 @@ export function byteByByte(bytes: Buffer): Buffer[] {
 
 export function randomChunks(bytes: Buffer, random: Random): Buffer[] {
   const chunks: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const count = 1 + random.below(random.below(4) === 0 ? 64 : 7);
     chunks.push(bytes.subarray(at, at + count));
     at += count;

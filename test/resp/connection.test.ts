@@ -251,7 +251,7 @@ test('a client that sends its whole pipeline before reading gets all replies, wi
   stream.holding = true;
   send(repeat(200));
   settle();
-  for (let watched = 0; watched < stream.watched.length; ) {
+  for (let watched = 0; watched < stream.watched.length;) {
     assert.ok(requests.length < 200, 'the stall timer runs only while requests are blocked');
     watched = stream.watched.length;
     connection.onStallTimeout();

@@ -1,7 +1,7 @@
 /** Tests the reply decoder: it is the exact inverse of the encoder, and rejects malformed input safely. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DEFAULT_DECODER_LIMITS, type DecoderLimits, ReplyDecoder } from '../../src/resp/decoder.js';
 import {
   array,
@@ -70,8 +70,8 @@ const { reply: anyReply } = fc.letrec<{ reply: Reply }>((tie) => {
   return { reply: fc.oneof({ depthSize: 'small' }, scalar, aggregate) as fc.Arbitrary<Reply> };
 });
 
-test('a reply round-trips between nodes, with any chunking', () => {
-  fc.assert(
+test('a reply round-trips between nodes, with any chunking', async () => {
+  await fc.assert(
     fc.property(fc.array(anyReply, { maxLength: 4 }), fc.nat(), (replies, seed) => {
       const wire = Buffer.concat(replies.map((reply) => encoded(reply, 'peer')));
       assert.deepEqual(decodeAll([wire]), { replies });
@@ -94,8 +94,8 @@ test('a reply with separate RESP2 and RESP3 forms keeps both when it is forwarde
 });
 
 /** RESP3 has only one null type. Everything else round-trips. */
-test('RESP3 round-trips, except for the kind of null', () => {
-  fc.assert(
+test('RESP3 round-trips, except for the kind of null', async () => {
+  await fc.assert(
     fc.property(anyReply, (reply) => {
       const again = decodeAll([encoded(reply, 3)]).replies[0]!;
       assert.ok(encoded(again, 3).equals(encoded(reply, 3)));
@@ -104,8 +104,8 @@ test('RESP3 round-trips, except for the kind of null', () => {
   );
 });
 
-test('any RESP2 reply is decoded', () => {
-  fc.assert(
+test('any RESP2 reply is decoded', async () => {
+  await fc.assert(
     fc.property(anyReply, (reply) => {
       const wire = encoded(reply, 2);
       const { replies, error } = decodeAll([wire]);

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ClientMemory } from '../../src/resp/client-memory.js';
 import { Connection } from '../../src/resp/connection.js';
 import { type Dialect, encodeIncrementally } from '../../src/resp/encoder.js';
@@ -29,7 +29,7 @@ function stepwise(reply: Reply, dialect: Dialect): Buffer[] {
   return [...chunks, out.take()];
 }
 
-test('incremental encoding produces the same bytes as direct encoding, in every dialect', () => {
+test('incremental encoding produces the same bytes as direct encoding, in every dialect', async () => {
   const leaf = fc.oneof(
     fc.integer({ min: 0, max: 100_000 }).map((length) => bulk(Buffer.alloc(length, 'x'))),
     fc.integer().map(integer),
@@ -47,7 +47,7 @@ test('incremental encoding produces the same bytes as direct encoding, in every 
   const property = fc.property(reply, fc.constantFrom(...DIALECTS), (one, dialect) =>
     assert.ok(Buffer.concat(stepwise(one, dialect)).equals(encoded(one, dialect))),
   );
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 test('data always remains after the last step, so that the final chunk is never empty', () => {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Dialect, encodeIncrementally, estimateReplyBytes } from '../../src/resp/encoder.js';
 import { isPacked, PACKED_MIN } from '../../src/resp/packed.js';
 import { buildEntries, buildList, ChunkedReplyReader, concatLists } from '../../src/resp/packer.js';
@@ -53,19 +53,19 @@ function bothForms(
 }
 
 for (const [name, one] of Object.entries(elements)) {
-  test(`${name}: packed replies encode like plain ones, and survive any chunking`, () => {
+  test(`${name}: packed replies encode like plain ones, and survive any chunking`, async () => {
     const kinds = fc.constantFrom('array', 'set', 'map', 'pairs', 'keyed');
     const property = fc.property(
       kinds,
       fc.integer({ min: PACKED_MIN, max: PACKED_MIN + 3 }),
-      fc.infiniteStream(fc.integer({ min: 100, max: 200_000 })),
+      fc.iterator(fc.integer({ min: 100, max: 200_000 }), { minLength: Infinity }),
       (kind, count, chunkSizes) => {
         const [packed, plain] = bothForms(kind, count, one);
         assert.ok(isPacked(packed));
         const sent = encoded(plain, 'peer');
         const reader = new ChunkedReplyReader();
         let received: Reply | undefined;
-        for (let at = 0; at < sent.length; ) {
+        for (let at = 0; at < sent.length;) {
           assert.equal(received, undefined);
           const end = at + chunkSizes.next().value!;
           received = reader.next(sent.subarray(at, end));
@@ -73,9 +73,10 @@ for (const [name, one] of Object.entries(elements)) {
         }
         assert.ok(received !== undefined && isPacked(received));
         assert.equal(reader.next(Buffer.alloc(0)), received);
+        const replies: Reply[] = [packed, received];
         for (const dialect of DIALECTS) {
           const expected = encoded(plain, dialect);
-          for (const reply of [packed, received]) {
+          for (const reply of replies) {
             assert.ok(stepwise(reply, dialect).equals(expected));
             assert.ok(encoded(reply, dialect).equals(expected));
             assert.ok(estimateReplyBytes(reply) >= expected.length);
@@ -83,7 +84,7 @@ for (const [name, one] of Object.entries(elements)) {
         }
       },
     );
-    fc.assert(property, { numRuns: 12 });
+    await fc.assert(property, { numRuns: 12 });
   });
 }
 

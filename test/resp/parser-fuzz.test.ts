@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RequestParser } from '../../src/resp/parser.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { request as multibulk } from '../../testkit/raw-socket.js';
@@ -13,8 +13,8 @@ import { byteByByte, parseAll, randomChunks } from './chunking.js';
 const argument = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 const request = fc.array(argument, { minLength: 1, maxLength: 6 });
 
-test('encoded requests round-trip, with any bytes and any chunking', () => {
-  fc.assert(
+test('encoded requests round-trip, with any bytes and any chunking', async () => {
+  await fc.assert(
     fc.property(fc.array(request, { maxLength: 8 }), fc.nat(), (requests, seed) => {
       const bytes = Buffer.concat(requests.map((argv) => multibulk(...argv)));
       const expected = requests.map((argv) => argv.map((one) => one.toString('latin1')));
@@ -48,8 +48,8 @@ test('mutated requests give the same result for any chunking', () => {
   }
 });
 
-test('the parser never buffers more bytes than it was fed', () => {
-  fc.assert(
+test('the parser never buffers more bytes than it was fed', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 30 }), (chunks) => {
       const parser = new RequestParser();
       let fed = 0;
@@ -63,8 +63,8 @@ test('the parser never buffers more bytes than it was fed', () => {
   );
 });
 
-test('a request that was peeked at stays buffered, and is returned exactly once', () => {
-  fc.assert(
+test('a request that was peeked at stays buffered, and is returned exactly once', async () => {
+  await fc.assert(
     fc.property(fc.array(request, { maxLength: 8 }), fc.nat(), (requests, seed) => {
       const parser = new RequestParser();
       const parsed = [];

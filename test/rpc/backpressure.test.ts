@@ -94,7 +94,7 @@ const chunk = Buffer.alloc(256 * 1024, 1);
 async function fillStream(transport: GrpcTransport, stream: DialedStreamKind): Promise<number> {
   let accepted = 0;
   // Wait for repeated rejections, so that both the queue and the HTTP/2 buffers are full.
-  for (let rejections = 0; rejections < 20; ) {
+  for (let rejections = 0; rejections < 20;) {
     if (transport.send(2, stream, chunk)) accepted++;
     else {
       rejections++;

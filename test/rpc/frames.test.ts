@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { loadProto, serviceDefinition } from '../../src/rpc/grpc/proto.js';
 import {
   decodeFrameList,
@@ -33,8 +33,8 @@ function pick({ path, requestStream, responseStream }: (typeof peerMethods)['Con
   return { path, requestStream, responseStream };
 }
 
-test('both encoders produce the same bytes for the requests and responses of each method', () => {
-  fc.assert(
+test('both encoders produce the same bytes for the requests and responses of each method', async () => {
+  await fc.assert(
     fc.property(list, fc.constantFrom(...names), (frames, name) => {
       const reference = service[name]!;
       const bytes = encodeFrameList(frames);
@@ -67,8 +67,8 @@ test('unknown fields are skipped', () => {
   assert.deepEqual(decodeFrameList(later), [Buffer.from('a')]);
 });
 
-test('random bytes either decode or throw FormatError', () => {
-  fc.assert(
+test('random bytes either decode or throw FormatError', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
       try {
         decodeFrameList(Buffer.from(noise));

@@ -1,7 +1,7 @@
 /** Tests that topologies and reports survive the wire encoding of the placement service. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Activity } from '../../src/cluster/activity.js';
 import type { Topology } from '../../src/cluster/topology.js';
 import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-change.js';
@@ -95,8 +95,8 @@ const report: fc.Arbitrary<ReportDelta> = fc
 const { requestSerialize, requestDeserialize, responseSerialize, responseDeserialize } =
   placementService().Session!;
 
-test('a topology survives encoding, with or without changed members', () => {
-  fc.assert(
+test('a topology survives encoding, with or without changed members', async () => {
+  await fc.assert(
     fc.property(topology, (one) => {
       const bytes = responseSerialize({ topology: encodeTopology(one) });
       const wire = responseDeserialize(bytes) as SessionResponse;
@@ -105,8 +105,8 @@ test('a topology survives encoding, with or without changed members', () => {
   );
 });
 
-test('a topology change survives encoding, and produces the same topology when applied', () => {
-  fc.assert(
+test('a topology change survives encoding, and produces the same topology when applied', async () => {
+  await fc.assert(
     fc.property(topology, topology, (before, next) => {
       const after = { ...next, epoch: 8, users: [{ name: 'u', rules: 'on' }] };
       const change = diffTopology(before, after);
@@ -118,8 +118,8 @@ test('a topology change survives encoding, and produces the same topology when a
   );
 });
 
-test("a report survives encoding, including a leader's configuration", () => {
-  fc.assert(
+test("a report survives encoding, including a leader's configuration", async () => {
+  await fc.assert(
     fc.property(report, (one) => {
       const bytes = requestSerialize({ report: encodeReport(one) });
       const wire = requestDeserialize(bytes) as SessionRequest;

@@ -1,7 +1,7 @@
 /** Tests that Raft messages survive encoding, and that malformed input can only cause a `FormatError`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Entry, Message } from '../../src/raft/message.js';
 import { createRaftCodec, type GroupMessage } from '../../src/rpc/codec/raft-codec.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/entry-codec.js';
@@ -105,8 +105,8 @@ function plain(value: unknown): unknown {
   );
 }
 
-test('every kind of message survives encoding and decoding', () => {
-  fc.assert(
+test('every kind of message survives encoding and decoding', async () => {
+  await fc.assert(
     fc.property(frames, (list) => {
       assert.deepEqual(plain(codec.decodeFrames(codec.encodeFrames(list))), plain(list));
     }),
@@ -114,8 +114,8 @@ test('every kind of message survives encoding and decoding', () => {
   );
 });
 
-test('a truncated or corrupted message either decodes or throws FormatError', () => {
-  fc.assert(
+test('a truncated or corrupted message either decodes or throws FormatError', async () => {
+  await fc.assert(
     fc.property(frames, fc.nat(), fc.integer({ min: 1, max: 255 }), (list, position, change) => {
       const bytes = codec.encodeFrames(list);
       const at = position % bytes.length;
@@ -128,8 +128,8 @@ test('a truncated or corrupted message either decodes or throws FormatError', ()
   );
 });
 
-test('random bytes either decode or throw FormatError', () => {
-  fc.assert(
+test('random bytes either decode or throw FormatError', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
       decodesOrRejects(Buffer.from(noise));
       decodesOrRejects(Buffer.concat([Buffer.of(1), noise]));

@@ -1,7 +1,7 @@
 /** Tests the delta encoding of replica reports: PM must always reconstruct the node's full latest report. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { NodeReport, ReplicaReport } from '../../src/cluster/topology.js';
 import { ReportDeltaDecoder, ReportDeltaEncoder } from '../../src/rpc/placement/report-delta.js';
 
@@ -50,8 +50,8 @@ function sorted(list: readonly ReplicaReport[]): readonly ReplicaReport[] {
   return [...list].sort((a, b) => a.groupId - b.groupId);
 }
 
-test('PM reconstructs each full report from the deltas', () => {
-  fc.assert(
+test('PM reconstructs each full report from the deltas', async () => {
+  await fc.assert(
     fc.property(fc.array(replicas), (reports) => {
       const [encoder, decoder] = [new ReportDeltaEncoder(), new ReportDeltaDecoder()];
       for (const list of reports) {
@@ -62,8 +62,8 @@ test('PM reconstructs each full report from the deltas', () => {
   );
 });
 
-test('unchanged replicas are omitted from a delta', () => {
-  fc.assert(
+test('unchanged replicas are omitted from a delta', async () => {
+  await fc.assert(
     fc.property(replicas, (list) => {
       const encoder = new ReportDeltaEncoder();
       assert.equal(encoder.computeDelta(reportOf(list)).replicas.length, list.length);

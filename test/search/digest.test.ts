@@ -40,7 +40,7 @@ test('the digest is the same before and after a checkpoint, and changes with any
     const pass = async (): Promise<RangeDigest[]> => {
       const digests: RangeDigest[] = [];
       for (let from: RowCursor | undefined = NEW_PASS; from !== undefined; from = digests.at(-1)!.next) {
-        const result = await settle(
+        const result: Awaited<ReturnType<typeof digestRange>> = await settle(
           digestRange(engine, state, { from, bytes: 2000, featureLevel: FEATURE_LEVEL }),
         );
         assert.ok(result.kind === 'digest');

@@ -108,7 +108,7 @@ class Batch {
   }
 
   private deliverReports(): void {
-    for (let report = this.reports.get(this.delivered); report !== undefined; ) {
+    for (let report = this.reports.get(this.delivered); report !== undefined;) {
       this.reports.delete(this.delivered++);
       if (!this.isStopped && this.options.onReport(report)) this.isStopped = true;
       report = this.reports.get(this.delivered);

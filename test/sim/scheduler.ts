@@ -126,7 +126,7 @@ export class Scheduler {
 
   /** Returns undefined if there are more events to run. */
   private runSlice(limitUs: number, done: () => boolean): boolean | undefined {
-    for (let left = this.drain === undefined ? 1 : SLICE_EVENTS; ; ) {
+    for (let left = this.drain === undefined ? 1 : SLICE_EVENTS; ;) {
       this.runAfterEvent();
       if (this.failure !== undefined) throw this.failure;
       if (done()) return true;

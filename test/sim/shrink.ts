@@ -63,7 +63,7 @@ class Shrinker {
   ): Promise<void> {
     let remaining = all;
     for (let chunk = remaining.length; chunk >= 1; chunk = Math.floor(chunk / 2)) {
-      for (let from = 0; from < remaining.length; ) {
+      for (let from = 0; from < remaining.length;) {
         const without = [...remaining.slice(0, from), ...remaining.slice(from + chunk)];
         if (await stillFails(without)) remaining = without;
         else from += chunk;

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BlockedClients, type Waiter } from '../../src/slot/blocked/blocked-clients.js';
 import { toKeyName } from '../../src/slot/model/key-encoding.js';
 import type { RequestBody } from '../../src/slot/model/request-body.js';
@@ -234,7 +234,7 @@ const step = fc.record({
 
 test('no client stays blocked while an element is available, in any order of events', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 60 }), async (steps) => {
       const harness = new BlockedClientsHarness();
       harness.runsImmediately = false;
       const waiting = new Map<string, string>();

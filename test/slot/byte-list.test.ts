@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type ByteList,
   byteListOf,
@@ -33,8 +33,8 @@ const strings = fc.array(string, { minLength: 1, maxLength: 30 });
 const stringsOf = (list: ByteList): Buffer[] =>
   Array.from({ length: list.count }, (_, i) => stringAt(list, i));
 
-test('a list returns its strings individually and concatenated', () => {
-  fc.assert(
+test('a list returns its strings individually and concatenated', async () => {
+  await fc.assert(
     fc.property(strings, (input) => {
       const list = byteListOf(input);
       assert.deepEqual(stringsOf(list), input);
@@ -45,8 +45,8 @@ test('a list returns its strings individually and concatenated', () => {
   );
 });
 
-test('strings compare bytewise', () => {
-  fc.assert(
+test('strings compare bytewise', async () => {
+  await fc.assert(
     fc.property(strings, string, (input, other) => {
       const list = byteListOf(input);
       input.forEach((item, i) => {
@@ -61,8 +61,8 @@ test('strings compare bytewise', () => {
   );
 });
 
-test('concatenating slices gives the same strings and shares no memory with the sources', () => {
-  fc.assert(
+test('concatenating slices gives the same strings and shares no memory with the sources', async () => {
+  await fc.assert(
     fc.property(strings, strings, fc.nat(30), fc.nat(30), (a, b, from, to) => {
       const [first, second] = [Math.min(from, a.length), Math.min(to, b.length)];
       const slices = [

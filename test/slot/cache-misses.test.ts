@@ -151,7 +151,7 @@ test('a miss also loads the keys of the expected reads, once each and without hi
   const harness = await PoolHarness.create(INLINE);
   const cold = await harness.insertCold(20);
   await harness.readInGroups(cold.splice(0, 10), 1);
-  for (const name of [...cold, ...cold]) harness.member.slot.admission.reads.expect(Buffer.from(name));
+  for (const name of [...cold, ...cold]) void harness.member.slot.admission.reads.expect(Buffer.from(name));
   const changed = cold.pop()!;
   await harness.run('write', 'pipelined', [`set ${changed} new`]);
   const before = harness.stats.recordsLoaded;

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type ExpiryEntry,
   type ExpiryStatus,
@@ -47,8 +47,8 @@ const keyNamed = (name: string): number => name.charCodeAt(0);
 /** Small enough that most of the twelve keys are beyond the horizon. */
 const WINDOW_SIZE = 2;
 
-test('takeDue returns each due key once, ordered by time and key, and reports unknown keys without dropping any', () => {
-  fc.assert(
+test('takeDue returns each due key once, ordered by time and key, and reports unknown keys without dropping any', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const heap = new ExpiryWindow(true, WINDOW_SIZE);
       const model = new ExpiryModel();

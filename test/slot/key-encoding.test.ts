@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { HASH_SLOTS, hash14, hashRangeOfSlot, slotOfHash } from '../../src/slot/model/hash-slot.js';
 import {
   borrowRecordKey,
@@ -42,8 +42,8 @@ const key = fc
 const stateId = fc.integer({ min: 1, max: 0xfffffffd });
 const timeMs = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 
-test('a record key round-trips with its hashes', () => {
-  fc.assert(
+test('a record key round-trips with its hashes', async () => {
+  await fc.assert(
     fc.property(stateId, key, (id, bytes) => {
       const parsed = parseRecordKey(recordKey(id, keyHashesOf(bytes), bytes));
       assert.deepEqual(parsed, { key: bytes, hashes: keyHashesOf(bytes) });
@@ -51,8 +51,8 @@ test('a record key round-trips with its hashes', () => {
   );
 });
 
-test('engine keys sort by hash and then by key, and none is a prefix of another', () => {
-  fc.assert(
+test('engine keys sort by hash and then by key, and none is a prefix of another', async () => {
+  await fc.assert(
     fc.property(stateId, key, key, fc.boolean(), (id, a, b, sameHashes) => {
       fc.pre(!a.equals(b));
       const hashesA = keyHashesOf(a);
@@ -66,8 +66,8 @@ test('engine keys sort by hash and then by key, and none is a prefix of another'
   );
 });
 
-test('expiry keys round-trip, and sort by time and then by key', () => {
-  fc.assert(
+test('expiry keys round-trip, and sort by time and then by key', async () => {
+  await fc.assert(
     fc.property(stateId, timeMs, key, timeMs, key, (id, atA, a, atB, b) => {
       const left = expiryKey(id, atA, a);
       assert.deepEqual(parseExpiryKey(left), { key: a, expireAtMs: atA });
@@ -77,10 +77,10 @@ test('expiry keys round-trip, and sort by time and then by key', () => {
   );
 });
 
-test("every key of a state is within that state's ranges and no others", () => {
+test("every key of a state is within that state's ranges and no others", async () => {
   const within = (range: { from: Buffer; to: Buffer }, bytes: Buffer): boolean =>
     Buffer.compare(range.from, bytes) <= 0 && Buffer.compare(bytes, range.to) < 0;
-  fc.assert(
+  await fc.assert(
     fc.property(stateId, key, timeMs, (id, bytes, at) => {
       const record = recordKey(id, keyHashesOf(bytes), bytes);
       const expiry = expiryKey(id, at, bytes);
@@ -102,8 +102,8 @@ test("every key of a state is within that state's ranges and no others", () => {
   );
 });
 
-test('a range from a position starts at the first key with that position', () => {
-  fc.assert(
+test('a range from a position starts at the first key with that position', async () => {
+  await fc.assert(
     fc.property(key, key, (a, b) => {
       const from = recordRangeStart(7, hashPosition(keyHashesOf(a)));
       const inside = Buffer.compare(from, recordKey(7, keyHashesOf(b), b)) <= 0;
@@ -131,7 +131,7 @@ test('hash32 is stable, because it is part of the disk format', () => {
 
 const PINNED_HASHES = [2872998923, 444641715, 1834638500, 2797768722];
 
-test('hash14 matches Redis Cluster, including hash tags', () => {
+test('hash14 matches Redis Cluster, including hash tags', async () => {
   const crc16 = (bytes: Buffer): number => {
     let crc = 0;
     for (const byte of bytes) {
@@ -147,7 +147,7 @@ test('hash14 matches Redis Cluster, including hash tags', () => {
     return close > open + 1 ? bytes.subarray(open + 1, close) : bytes;
   };
   const braces = fc.array(fc.constantFrom(0x7b, 0x7d, 0x61, 0x62, 0x00, 0xff), { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(
         key,
@@ -175,8 +175,8 @@ test("a table's slots partition the hash slots into contiguous ranges", () => {
   }
 });
 
-test('records round-trip', () => {
-  fc.assert(
+test('records round-trip', async () => {
+  await fc.assert(
     fc.property(key, fc.option(timeMs, { nil: undefined }), (value, expireAtMs) => {
       const record = { kind: 'string' as const, value, expireAtMs };
       assert.deepEqual(decodeRecord(encodeRecord(record)), record);
@@ -194,7 +194,7 @@ const member = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
 const PLAIN = { noNullPrototype: true } as const;
 const members = fc.array(member, { maxLength: 5 });
 
-test('state metadata round-trips', () => {
+test('state metadata round-trips', async () => {
   const configuration = fc.record(
     {
       voters: members,
@@ -215,10 +215,10 @@ test('state metadata round-trips', () => {
     },
     PLAIN,
   );
-  fc.assert(fc.property(meta, (one) => assert.deepEqual(decodeMeta(encodeMeta(one)), one)));
+  await fc.assert(fc.property(meta, (one) => assert.deepEqual(decodeMeta(encodeMeta(one)), one)));
 });
 
-test('a replica descriptor round-trips, and a member ID contains its node ID', () => {
+test('a replica descriptor round-trips, and a member ID contains its node ID', async () => {
   const descriptor = fc.record(
     {
       groupId: timeMs,
@@ -229,12 +229,14 @@ test('a replica descriptor round-trips, and a member ID contains its node ID', (
     },
     PLAIN,
   );
-  fc.assert(fc.property(descriptor, (one) => assert.deepEqual(decodeDescriptor(encodeDescriptor(one)), one)));
+  await fc.assert(
+    fc.property(descriptor, (one) => assert.deepEqual(decodeDescriptor(encodeDescriptor(one)), one)),
+  );
   assert.equal(nodeIdOf(toMemberId(7, 3)), 7);
   assert.notEqual(toMemberId(7, 3), toMemberId(7, 4));
 });
 
-test('decoding arbitrary bytes throws no error other than FormatError', () => {
+test('decoding arbitrary bytes throws no error other than FormatError', async () => {
   const good = [
     encodeRecord({ kind: 'string', value: Buffer.from('v'), expireAtMs: 5 }),
     encodeMeta({
@@ -266,7 +268,7 @@ test('decoding arbitrary bytes throws no error other than FormatError', () => {
     tampered,
     fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from([1, ...bytes])),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(input, fc.nat(40), (bytes, length) => {
       for (const decode of [decodeRecord, decodeMeta, decodeDescriptor]) {
         for (const one of [bytes, bytes.subarray(0, length)]) {
@@ -282,13 +284,13 @@ test('decoding arbitrary bytes throws no error other than FormatError', () => {
   );
 });
 
-test('a record has the same engine key whether it is derived from its key or from its name', () => {
+test('a record has the same engine key whether it is derived from its key or from its name', async () => {
   const byte = fc.oneof(
     { weight: 60, arbitrary: fc.nat(255) },
     { weight: 1, arbitrary: fc.constantFrom(0, 0x7b, 0x7d) },
   );
   const keys = fc.array(byte, { maxLength: 120, size: 'max' }).map((bytes) => Buffer.from(bytes));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 32 - 1 }), keys, fc.boolean(), (stateId, key, isByRange) => {
       const expected = recordKey(stateId, keyHashesOf(key, isByRange), key);
       for (const encode of [recordKeyOfName, borrowRecordKey])

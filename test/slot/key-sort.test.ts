@@ -1,7 +1,7 @@
 /** Tests that sorting keys by their numeric prefixes gives the same order as a comparison sort. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { sortedIndexes, sortKeepingLast } from '../../src/slot/tree/key-sort.js';
 
 /**
@@ -15,8 +15,8 @@ const key = fc
   )
   .map(([start, suffix]) => Buffer.concat([Buffer.from(start), Buffer.from(suffix)]));
 
-test('sorts keys bytewise and stably', () => {
-  fc.assert(
+test('sorts keys bytewise and stably', async () => {
+  await fc.assert(
     fc.property(fc.array(key, { maxLength: 200, size: 'max' }), (keys) => {
       const expected = keys.map((_, i) => i).sort((a, b) => Buffer.compare(keys[a]!, keys[b]!) || a - b);
       assert.deepEqual(sortedIndexes(keys), expected);
@@ -24,8 +24,8 @@ test('sorts keys bytewise and stably', () => {
   );
 });
 
-test('keeps the last of several changes to one key', () => {
-  fc.assert(
+test('keeps the last of several changes to one key', async () => {
+  await fc.assert(
     fc.property(fc.array(key, { maxLength: 60, size: 'max' }), (keys) => {
       const all = keys.map((one, at) => ({ key: one, at }));
       const last = new Map(all.map((one) => [one.key.toString('latin1'), one]));
@@ -35,8 +35,8 @@ test('keeps the last of several changes to one key', () => {
   );
 });
 
-test('sorts keys that are in order, or in order except for the last one', () => {
-  fc.assert(
+test('sorts keys that are in order, or in order except for the last one', async () => {
+  await fc.assert(
     fc.property(fc.array(key, { maxLength: 20 }), key, (first, last) => {
       const keys = [...first.sort(Buffer.compare), last];
       const expected = keys.map((_, i) => i).sort((a, b) => Buffer.compare(keys[a]!, keys[b]!) || a - b);

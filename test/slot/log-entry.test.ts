@@ -1,7 +1,7 @@
 /** Tests the encoding of command entries: valid entries round-trip, and anything else is rejected. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type CommandEntry,
   decodeEntry,
@@ -35,18 +35,18 @@ const entry: fc.Arbitrary<CommandEntry> = fc.record(
   { noNullPrototype: true },
 );
 
-test('an entry round-trips', () => {
-  fc.assert(fc.property(entry, (value) => assert.deepEqual(decodeEntry(encodeEntry(value)), value)));
+test('an entry round-trips', async () => {
+  await fc.assert(fc.property(entry, (value) => assert.deepEqual(decodeEntry(encodeEntry(value)), value)));
 });
 
-test('an entry with receipts round-trips', () => {
+test('an entry with receipts round-trips', async () => {
   const plain = { noNullPrototype: true };
   const id = fc
     .tuple(fc.constantFrom(1, 2 ** 50), fc.nat(), fc.nat())
     .map(([origin, lowWater, distance]) => ({ origin, sequence: lowWater + distance, lowWater }));
   const replies = fc.option(fc.array(argument, { maxLength: 3 }), { nil: undefined });
   const receipts = fc.array(fc.record({ id, bodyIndex: fc.nat(1), replies }, plain), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(entry, fc.tuple(body, body), receipts, (value, bodies, receipts) => {
       const withReceipts = { ...value, bodies, receipts };
       assert.deepEqual(decodeEntry(encodeEntry(withReceipts)), withReceipts);
@@ -54,8 +54,8 @@ test('an entry with receipts round-trips', () => {
   );
 });
 
-test('an encoded entry never exceeds the size estimate that limits are checked against', () => {
-  fc.assert(
+test('an encoded entry never exceeds the size estimate that limits are checked against', async () => {
+  await fc.assert(
     fc.property(entry, (value) => {
       const estimate = value.bodies.reduce(
         (sum, each) => sum + maxEncodedBytes(each),
@@ -81,7 +81,7 @@ test('rejects an entry that is truncated, has trailing bytes or has an unknown v
   assert.throws(() => decodeEntry(Buffer.concat([Buffer.from([2]), bytes.subarray(1)])), FormatError);
 });
 
-test('random bytes either decode or throw FormatError, even with a huge count', () => {
+test('random bytes either decode or throw FormatError, even with a huge count', async () => {
   const noise = fc.uint8Array({ maxLength: 64 }).map((bytes) => Buffer.from([1, ...bytes]));
   const read = (bytes: Buffer): CommandEntry | undefined => {
     try {
@@ -91,7 +91,7 @@ test('random bytes either decode or throw FormatError, even with a huge count', 
       return undefined;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(noise, (bytes) => {
       const value = read(bytes);
       if (value !== undefined) assert.deepEqual(decodeEntry(encodeEntry(value)), value);
@@ -103,7 +103,7 @@ test('random bytes either decode or throw FormatError, even with a huge count', 
   assert.throws(() => decodeEntry(Buffer.concat([head, hugeCount])), FormatError);
 });
 
-test('the proposer of an entry applies the same bodies as every other replica', () => {
+test('the proposer of an entry applies the same bodies as every other replica', async () => {
   const extra = fc.constantFrom(
     {},
     { flags: 1 },
@@ -111,7 +111,7 @@ test('the proposer of an entry applies the same bodies as every other replica', 
     { watched: [] },
     { commands: [[Buffer.of(2, 1), Buffer.from('get')]] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(entry, extra, (plain, fields) => {
       const bodies = plain.bodies.map((one, at) => (at === 0 ? { ...one, ...fields } : one));
       const bytes = encodeEntry({ ...plain, bodies });

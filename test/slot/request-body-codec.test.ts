@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { InternalCommand } from '../../src/slot/model/internal-commands.js';
 import { argumentCountOf, decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
 import type { RequestBody } from '../../src/slot/model/request-body.js';
@@ -130,10 +130,10 @@ test('newer internal commands round-trip', () => {
     assert.deepEqual(bodyFromCommands('pipelined', bodyToCommands(step(one))), step(one));
 });
 
-test('rejects unknown and incomplete internal commands', () => {
+test('rejects unknown and incomplete internal commands', async () => {
   const arg = fc.constantFrom('', '0', '1:9', 'x', '\xff', '\x01\x00');
   const name = fc.constantFrom(...NAMES, '\0none');
-  fc.assert(
+  await fc.assert(
     fc.property(name, fc.array(arg, { maxLength: 5 }), (first, others) => {
       const written = [[first, ...others].map((one) => Buffer.from(one, 'latin1'))];
       try {

@@ -1,7 +1,7 @@
 /** Tests the order of a session's requests, and the outcome that each request gets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type PendingRead, PendingWrite } from '../../src/slot/requests/pending-request.js';
 import type { Outcome } from '../../src/slot/requests/request.js';
 import { formatOutcome } from './group-harness.js';
@@ -359,7 +359,7 @@ test('closing a replica completes all pending requests', () => {
   assert.equal(harness.requests.outstanding, 0);
 });
 
-test('every request gets exactly one reply, in any order of events', () => {
+test('every request gets exactly one reply, in any order of events', async () => {
   const step = fc.record(
     {
       kind: fc.constantFrom('read', 'scan', 'write', 'append', 'apply', 'confirm', 'serve', 'lose', 'expire'),
@@ -367,7 +367,7 @@ test('every request gets exactly one reply, in any order of events', () => {
     },
     { noNullPrototype: true },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const harness = new TrackerHarness();
       let submitted = 0;

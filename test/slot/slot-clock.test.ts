@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Env, silentLog, withJobs } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { SlotClock } from '../../src/slot/model/slot-clock.js';
@@ -144,8 +144,8 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant('wallJumps' as const), who, ms: fc.integer({ min: -1e7, max: 1e7 }) }),
 );
 
-test('keys expire on time across leader changes, restarts, suspends and wall clock jumps', () => {
-  fc.assert(
+test('keys expire on time across leader changes, restarts, suspends and wall clock jumps', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 5, maxLength: 40 }), (steps) => {
       const group = new ClockGroup();
       group.lead(group.members[0]!);

@@ -197,7 +197,7 @@ class Scenario {
 
 async function scanAll(harness: StateHarness, count: number, order = ''): Promise<string[]> {
   const names: string[] = [];
-  for (let from = '0'; from !== 'end'; ) {
+  for (let from = '0'; from !== 'end';) {
     const page = await harness.read(`scan ${from} ${count}${order}`);
     const [next, ...keys] = page.split(/: | /);
     names.push(...keys.filter((name) => name !== ''));
@@ -223,7 +223,7 @@ test('a scan returns every key that exists throughout, despite concurrent change
     for (const name of stays) await entry(`set ${name} v`, `set goes${name} v`);
     await harness.tasks.until(harness.checkpointer.runRound());
     const seen = new Set<string>();
-    for (let from = '0'; from !== 'end'; ) {
+    for (let from = '0'; from !== 'end';) {
       const [next, ...keys] = (await harness.read(`scan ${from} 3`)).split(/: | /);
       for (const name of keys) seen.add(name);
       from = next!;
@@ -258,7 +258,7 @@ test('keys with the same scan position are returned in one page, even beyond the
     if (written) await harness.tasks.until(harness.checkpointer.runRound());
     harness.state.evict(0);
     const pages: string[][] = [];
-    for (let from = '0'; from !== 'end'; ) {
+    for (let from = '0'; from !== 'end';) {
       const [next, ...keys] = (await harness.read(`scan ${from} 1`)).split(/: | /);
       pages.push(keys.filter((name) => name !== ''));
       from = next!;

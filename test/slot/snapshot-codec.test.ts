@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32c } from '@node-rs/crc32';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { extendChecksum } from '../../src/slot/snapshot/chunk-checksums.js';
 import {
   decodeSnapshotAck,
@@ -84,14 +84,14 @@ function decodesOrRejects(decode: (bytes: Buffer) => unknown, input: Buffer): vo
   }
 }
 
-test('messages and acknowledgments round-trip', () => {
-  fc.assert(
+test('messages and acknowledgments round-trip', async () => {
+  await fc.assert(
     fc.property(message, (sent) => {
       assert.deepEqual(decodeSnapshotMessage(encodeSnapshotMessage(sent)), sent);
     }),
     { numRuns: 500 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(ack, (sent) => {
       assert.deepEqual(decodeSnapshotAck(encodeSnapshotAck(sent)), sent);
     }),
@@ -99,9 +99,9 @@ test('messages and acknowledgments round-trip', () => {
   );
 });
 
-test('truncated, mutated and random input either decodes or throws FormatError', () => {
+test('truncated, mutated and random input either decodes or throws FormatError', async () => {
   const change = fc.tuple(fc.nat(), fc.nat(255), fc.boolean());
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(message.map(encodeSnapshotMessage), ack.map(encodeSnapshotAck)),
       change,
@@ -116,7 +116,7 @@ test('truncated, mutated and random input either decodes or throws FormatError',
     ),
     { numRuns: 3000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(4), bytes(60), (kind, noise) => {
       const forged = Buffer.concat([Buffer.of(1, kind), noise]);
       decodesOrRejects(decodeSnapshotMessage, forged);
@@ -151,8 +151,8 @@ const row = fc.record(
   plain,
 );
 
-test('rows of any size survive chunking at any chunk size', () => {
-  fc.assert(
+test('rows of any size survive chunking at any chunk size', async () => {
+  await fc.assert(
     fc.property(fc.array(row, { maxLength: 30 }), fc.integer({ min: 1, max: 400 }), (rows, chunkBytes) => {
       const chunker = new RowChunker(chunkBytes);
       const chunks: Buffer[] = [];
@@ -172,7 +172,7 @@ test('rows of any size survive chunking at any chunk size', () => {
   );
 });
 
-test('a truncated row leaves isComplete false, and an invalid row throws FormatError', () => {
+test('a truncated row leaves isComplete false, and an invalid row throws FormatError', async () => {
   const chunker = new RowChunker(1000);
   chunker.add({ key: Buffer.from('key'), value: Buffer.from('value') });
   const [stream] = chunker.takeChunks(true);
@@ -181,7 +181,7 @@ test('a truncated row leaves isComplete false, and an invalid row throws FormatE
   assert.equal(short.isComplete, false);
   const absurd = Buffer.alloc(8, 0xff);
   assert.throws(() => new RowAssembler().add(absurd), FormatError);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(bytes(40), { maxLength: 5 }), (noise) => {
       const assembler = new RowAssembler();
       decodesOrRejects(() => noise.forEach((chunk) => void assembler.add(chunk)), Buffer.alloc(0));

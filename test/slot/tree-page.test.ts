@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { byteListOf, compareAt } from '../../src/slot/tree/byte-list.js';
 import {
   cellCount,
@@ -53,8 +53,8 @@ const inner = fc
   });
 const page = fc.oneof(leafOfValues, leafOfKeys, inner);
 
-test('a page round-trips', () => {
-  fc.assert(
+test('a page round-trips', async () => {
+  await fc.assert(
     fc.property(page, (value) => {
       const bytes = encodePage(value);
       assert.ok(pagesEqual(decodePage(bytes), value));
@@ -84,8 +84,8 @@ test('the page encoding is stable', () => {
   for (const [value, hex] of pages) assert.equal(encodePage(value).toString('hex'), hex);
 });
 
-test('rejects a page that is truncated, has trailing bytes, or has an unknown version or kind', () => {
-  fc.assert(
+test('rejects a page that is truncated, has trailing bytes, or has an unknown version or kind', async () => {
+  await fc.assert(
     fc.property(page, (value) => {
       const bytes = encodePage(value);
       for (let length = 0; length < bytes.length; length++) {
@@ -131,7 +131,7 @@ test('rejects inconsistent pages', () => {
   assert.doesNotThrow(() => decodePage(encodePage(innerOf({}))));
 });
 
-test('mutated and random bytes either decode to a page that round-trips or throw FormatError', () => {
+test('mutated and random bytes either decode to a page that round-trips or throw FormatError', async () => {
   const changes = fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { minLength: 1, maxLength: 4 });
   const mutated = fc.tuple(page, changes).map(([value, edits]) => {
     const bytes = encodePage(value);
@@ -141,7 +141,7 @@ test('mutated and random bytes either decode to a page that round-trips or throw
   const noise = fc
     .tuple(fc.nat(3), fc.uint8Array({ maxLength: 60 }))
     .map(([kind, bytes]) => Buffer.from([1, kind, ...bytes]));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(mutated, noise), (bytes) => {
       let value: TreePage;
       try {
@@ -165,13 +165,13 @@ test('a corrupt, huge count is rejected without allocating', () => {
   }
 });
 
-test('strings compare bytewise, regardless of their length and common prefix', () => {
+test('strings compare bytewise, regardless of their length and common prefix', async () => {
   const tail = fc.uint8Array({ maxLength: 4 });
   const prefixLength = fc.constantFrom(0, 1, 29, 30, 31, 32, 33, 64);
   const near = fc
     .tuple(prefixLength, tail)
     .map(([length, end]) => Buffer.from([...Buffer.alloc(length), ...end]));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(near, string), fc.oneof(near, string), (a, b) => {
       assert.equal(Math.sign(compareAt(byteListOf([b, a]), 1, b)), Buffer.compare(a, b));
     }),
@@ -179,8 +179,8 @@ test('strings compare bytewise, regardless of their length and common prefix', (
   );
 });
 
-test('shortestSeparator returns the shortest string that separates two keys', () => {
-  fc.assert(
+test('shortestSeparator returns the shortest string that separates two keys', async () => {
+  await fc.assert(
     fc.property(string, string, (a, b) => {
       const [below, above] = ascending([a, b]) as [Buffer, Buffer];
       if (below.equals(above)) return;
@@ -192,8 +192,8 @@ test('shortestSeparator returns the shortest string that separates two keys', ()
   );
 });
 
-test('findKeyIndex and findChildIndex return the position of a key', () => {
-  fc.assert(
+test('findKeyIndex and findChildIndex return the position of a key', async () => {
+  await fc.assert(
     fc.property(distinct(1), string, (keys, key) => {
       const below = keys.filter((value) => Buffer.compare(value, key) < 0).length;
       const strings = byteListOf(keys.flatMap((value) => [value, value]));

@@ -4,14 +4,14 @@
  * them a few hundred times, and tree.long.ts 10,000 times.
  */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { OrderedTree, type TreeEntry } from '../../src/slot/tree/ordered-tree.js';
 import { PositionalTree } from '../../src/slot/tree/positional-tree.js';
 import { EMPTY_ROOT, type Pages, READ_AHEAD_PAGES_MAX, type TreeRoot } from '../../src/slot/tree/tree.js';
 import { checkTree } from './tree-check.js';
 import { PageStore } from './tree-store.js';
 
-type Property = fc.IProperty<unknown>;
+type Property = fc.Property<unknown>;
 
 /**
  * Page sizes at which a small entry takes at most a third of a page and a child at most a sixth, so that

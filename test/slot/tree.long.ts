@@ -1,6 +1,6 @@
 /** Runs each property of tree.test.ts 10,000 times. */
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   orderedProperty,
   positionalProperty,
@@ -16,7 +16,7 @@ for (const [name, property] of [
   ['positional', positionalProperty],
   ['positional, small values', smallPositionalProperty],
 ] as const) {
-  test(`tree properties hold for ${RUNS} random operation sequences: ${name}`, () => {
-    fc.assert(property(), { numRuns: RUNS });
+  test(`tree properties hold for ${RUNS} random operation sequences: ${name}`, async () => {
+    await fc.assert(property(), { numRuns: RUNS });
   });
 }

@@ -1,7 +1,7 @@
 /** Compares trees with plain arrays under random operations (see tree-properties.ts). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PositionalTree } from '../../src/slot/tree/positional-tree.js';
 import { EMPTY_ROOT } from '../../src/slot/tree/tree.js';
 import { checkTree } from './tree-check.js';
@@ -15,20 +15,20 @@ import { PageStore } from './tree-store.js';
 
 const RUNS = 200;
 
-test('an ordered tree matches a sorted array, cold or warm, for keys and values of any size', () => {
-  fc.assert(orderedProperty(), { numRuns: RUNS });
+test('an ordered tree matches a sorted array, cold or warm, for keys and values of any size', async () => {
+  await fc.assert(orderedProperty(), { numRuns: RUNS });
 });
 
-test('an ordered tree of small entries keeps its pages well filled', () => {
-  fc.assert(smallOrderedProperty(), { numRuns: RUNS });
+test('an ordered tree of small entries keeps its pages well filled', async () => {
+  await fc.assert(smallOrderedProperty(), { numRuns: RUNS });
 });
 
-test('a positional tree matches an array, cold or warm, for values of any size', () => {
-  fc.assert(positionalProperty(), { numRuns: RUNS });
+test('a positional tree matches an array, cold or warm, for values of any size', async () => {
+  await fc.assert(positionalProperty(), { numRuns: RUNS });
 });
 
-test('a positional tree of small values keeps its pages well filled', () => {
-  fc.assert(smallPositionalProperty(), { numRuns: RUNS });
+test('a positional tree of small values keeps its pages well filled', async () => {
+  await fc.assert(smallPositionalProperty(), { numRuns: RUNS });
 });
 
 /** Regression test: an only child stayed underfull after its parent was merged with a sibling. */

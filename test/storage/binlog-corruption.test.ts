@@ -33,7 +33,7 @@ async function framesOf(
 ): Promise<{ start: number; end: number; replicaId: number }[]> {
   const bytes = (await files.readFile(path))!;
   const frames: { start: number; end: number; replicaId: number }[] = [];
-  for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
+  for (let at = SEGMENT_HEADER_BYTES; at < bytes.length;) {
     const frame = parseFrame(bytes, at, Number.parseInt(path.slice(7), 10));
     if (frame.kind !== 'good') break;
     frames.push({ start: at, end: frame.endOffset, replicaId: frame.replicaId });

@@ -62,7 +62,7 @@ function encode(batch: readonly StoredRecord[], segment: number): Buffer {
 function decodeAll(bytes: Buffer, segment: number): { records: StoredRecord[]; starts: boolean[] } {
   const found: StoredRecord[] = [];
   const starts: boolean[] = [];
-  for (let position = 0; position < bytes.length; ) {
+  for (let position = 0; position < bytes.length;) {
     const frame = parseFrame(bytes, position, segment);
     assert.equal(frame.kind, 'good');
     if (frame.kind !== 'good') break;
@@ -102,7 +102,7 @@ test('entries round-trip, and their term ranges can be read without decoding the
 test('any single changed byte is detected', () => {
   const bytes = encode(records, 42);
   const ends = new Map<number, number>();
-  for (let position = 0; position < bytes.length; ) {
+  for (let position = 0; position < bytes.length;) {
     const frame = parseFrame(bytes, position, 42);
     if (frame.kind !== 'good') break;
     ends.set(position, frame.endOffset);

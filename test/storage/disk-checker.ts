@@ -154,7 +154,7 @@ function logsOf(files: SimFiles): ReadonlyMap<number, FoundLog> {
     .sort((a, b) => a.segment - b.segment);
   for (const { segment, bytes } of segments) {
     if (decodeSegmentHeader(bytes, segment) === undefined) continue;
-    for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
+    for (let at = SEGMENT_HEADER_BYTES; at < bytes.length;) {
       const frame = parseFrame(bytes, at, segment);
       if (frame.kind !== 'good') break;
       const log = logs.get(frame.replicaId) ?? new FoundLog();

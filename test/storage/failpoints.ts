@@ -69,7 +69,7 @@ export function segmentOfPath(path: string): number | undefined {
  */
 export function appendPointOf(segment: number, bytes: Buffer): AppendPoint {
   let point: AppendPoint | undefined;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const frame = parseFrame(bytes, at, segment);
     if (frame.kind !== 'good') break;
     if (frame.recordKind === 'snapshot' && !frame.copied) return 'snapshot mark append';

@@ -63,7 +63,7 @@ function rows(batch: number, count: number): EngineWrite[] {
 
 /** Waits until LevelDB's background thread stops changing the files. */
 async function waitForCompactions(directory: string): Promise<void> {
-  for (let before = ''; ; ) {
+  for (let before = ''; ;) {
     const now = (await listFileNames(directory)).join();
     if (now === before) return;
     before = now;

@@ -164,7 +164,7 @@ test('large ranges are compacted in bounded slices without gaps, the most recent
     [2, 100, 300],
     [1, 0, 1000],
   ] as const) {
-    for (let next = key(prefix, from); !next.equals(key(prefix, to)); ) {
+    for (let next = key(prefix, from); !next.equals(key(prefix, to));) {
       const { first, last } = await deleted.takeSlice(size);
       assert.deepEqual(first, next);
       assert.ok((await size({ from: first, to: last })) <= 32 * MIB);

@@ -1,13 +1,13 @@
 /** Compares `overlay` with a map. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { overlay } from '../../src/storage/engine/rows.js';
 import { runs } from '../property-runs.js';
 
 const keys = (maxLength: number) => fc.uniqueArray(fc.nat(255), { maxLength, size: 'max' });
 
-test('few or many changes replace, add and delete rows, in both directions', () => {
+test('few or many changes replace, add and delete rows, in both directions', async () => {
   const property = fc.property(
     keys(200),
     fc.oneof(keys(5), keys(200)),
@@ -25,5 +25,5 @@ test('few or many changes replace, add and delete rows, in both directions', () 
       assert.deepEqual(overlay(inOrder(rows), inOrder(changes), isBackwards), expected);
     },
   );
-  fc.assert(property, { numRuns: runs(200) });
+  await fc.assert(property, { numRuns: runs(200) });
 });

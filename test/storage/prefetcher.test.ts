@@ -1,7 +1,7 @@
 /** Runs both ends of the prefetch ring in one thread, so that the test decides when the storage thread gets its turn. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { NOT_READY, type ReadOptions } from '../../src/storage/engine/engine.js';
 import { CELLS } from '../../src/storage/thread/prefetch-ring.js';
 import { Prefetcher, PrefetchServer } from '../../src/storage/thread/prefetcher.js';
@@ -124,7 +124,7 @@ test('a full ring keeps its oldest keys, until it is clear that nobody will read
   assert.deepEqual(harness.read([1, 2100]), [1]);
 });
 
-test('no interleaving changes a result', () => {
+test('no interleaving changes a result', async () => {
   const rows = fc.array(
     fc.oneof(fc.nat(30), fc.nat(600), fc.constantFrom(MISSING, LARGE, LONG_KEY, UNREADABLE)),
     {
@@ -151,5 +151,5 @@ test('no interleaving changes a result', () => {
     }
     harness.thread.close();
   });
-  fc.assert(property, { numRuns: runs(50) });
+  await fc.assert(property, { numRuns: runs(50) });
 });

@@ -1,7 +1,7 @@
 /** Tests the sort with which the storage thread orders the rows of a checkpoint. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
 import { SLAB_BYTES_MAX, Slabs } from '../../src/storage/engine/packed-batch.js';
 import { sortRows } from '../../src/storage/engine/row-sort.js';
@@ -14,7 +14,7 @@ function sorted(writes: readonly EngineWrite[]): EngineWrite[] {
 
 const byKey = (a: EngineWrite, b: EngineWrite): number => a.key.compare(b.key);
 
-test('rows are sorted by key, and the versions of a key keep their order', () => {
+test('rows are sorted by key, and the versions of a key keep their order', async () => {
   const row = fc.record({
     prefix: fc.constantFrom('', 'a', 'a long common prefix'),
     bytes: fc.array(fc.constantFrom(0, 1, 0xff), { maxLength: 9 }),
@@ -23,7 +23,7 @@ test('rows are sorted by key, and the versions of a key keep their order', () =>
       { weight: 1, arbitrary: fc.constant(SLAB_BYTES_MAX) },
     ),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(row, { maxLength: 300, size: 'max' }), (rows) => {
       const writes = rows.map(({ prefix, bytes, valueBytes }, at): EngineWrite => {
         const key = Buffer.from([...Buffer.from(prefix), ...bytes, 1]);

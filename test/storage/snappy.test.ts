@@ -1,7 +1,7 @@
 /** Tests of the Snappy codec. The vectors follow `format_description.txt` in Google's Snappy repository. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../src/runtime/random.js';
 import { CorruptionError } from '../../src/storage/corruption.js';
 import { compressedBytesMax, compressSnappy, decompressSnappy } from '../../src/storage/snappy.js';
@@ -64,7 +64,7 @@ test('the compressor writes the elements that the format specifies', () => {
   assert.deepEqual(compress(Buffer.alloc(2_097_150)).subarray(0, 3), hex('feff7f'));
 });
 
-test('any input round-trips, and a prefix can be decompressed on its own', () => {
+test('any input round-trips, and a prefix can be decompressed on its own', async () => {
   const property = fc.property(input, fc.nat(), (bytes, position) => {
     const compressed = compress(bytes);
     assert.deepEqual(decompressSnappy(compressed), bytes);
@@ -74,7 +74,7 @@ test('any input round-trips, and a prefix can be decompressed on its own', () =>
     assert.ok(prefix.length >= prefixBytes);
     assert.deepEqual(prefix, bytes.subarray(0, prefix.length));
   });
-  fc.assert(property, { numRuns: runs(200) });
+  await fc.assert(property, { numRuns: runs(200) });
 });
 
 test('long literals and repetitions around the maximum distance round-trip', () => {
@@ -112,7 +112,7 @@ test('invalid input is rejected', () => {
     assert.throws(() => decompressSnappy(hex(bytes)), CorruptionError, what);
 });
 
-test('corrupt input is rejected, or at least never exposes uninitialized memory', () => {
+test('corrupt input is rejected, or at least never exposes uninitialized memory', async () => {
   const property = fc.property(input, fc.nat(), fc.nat(255), (bytes, position, byte) => {
     const compressed = compress(bytes);
     const at = position % compressed.length;
@@ -128,5 +128,5 @@ test('corrupt input is rejected, or at least never exposes uninitialized memory'
     };
     assert.deepEqual(decompressInto(0), decompressInto(1));
   });
-  fc.assert(property, { numRuns: runs(200) });
+  await fc.assert(property, { numRuns: runs(200) });
 });

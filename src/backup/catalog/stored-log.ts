@@ -12,7 +12,7 @@ export class StoredLog {
 
   /** Yields the ranges that have an entry after `afterIndex` and up to `lastIndex`, newest first. */
   async *rangesBackward(afterIndex: number, lastIndex: number): AsyncGenerator<LogRange, void> {
-    for (let block = this.group.log; afterIndex < lastIndex; ) {
+    for (let block = this.group.log; afterIndex < lastIndex;) {
       const ranges = Object.values(block.recent).filter(
         ({ first, last }) => last > afterIndex && first <= lastIndex,
       );

@@ -13,7 +13,6 @@ import { TopologyView } from '../../node/topology/topology-view.js';
 import { newestTopology } from '../../pm/initial-metadata.js';
 import { hostPort } from '../../rpc/security/credentials.js';
 import { NotReadable } from '../../rpc/services/backup-service.js';
-import { groupBy } from '../../util/group-by.js';
 
 /** One node. A call rejects with `NotReadable` if it may succeed later, or on another node. */
 export interface BackupNode {
@@ -91,7 +90,7 @@ export class ClusterSource {
     }
     const copies = answers.flatMap(({ node, value }) => value.copies.map((copy) => ({ ...copy, node })));
     const droppedTables = answers.flatMap(({ value }) => value.droppedTables);
-    return { view, copies: groupBy(copies, ({ groupId }) => groupId), droppedTables, errors };
+    return { view, copies: Map.groupBy(copies, ({ groupId }) => groupId), droppedTables, errors };
   }
 
   close(): void {

@@ -5,7 +5,6 @@
 import type { LogRead } from '../../cluster/log-copies.js';
 import { NotReadable } from '../../rpc/services/backup-service.js';
 import type { Env } from '../../runtime/env.js';
-import { groupBy } from '../../util/group-by.js';
 import { maxOf } from '../../util/lists.js';
 import { EntryFrameDecoder } from '../catalog/entry-frames.js';
 import { type GroupHistory, groupsOf, type TableHistory } from '../catalog/history.js';
@@ -48,7 +47,7 @@ export class LogFollower {
       reads.length > 0;
       reads = planReads(tables, survey, attempts)
     )
-      for (const [node, ofNode] of groupBy(reads, ({ copy }) => copy.node))
+      for (const [node, ofNode] of Map.groupBy(reads, ({ copy }) => copy.node))
         await this.read(node, ofNode, attempts);
     const caughtUp = new Set<TableHistory>();
     for (const table of tables) if (await this.review(table, survey, attempts)) caughtUp.add(table);

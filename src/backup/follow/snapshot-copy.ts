@@ -64,7 +64,7 @@ export class SnapshotCopy {
 
   private async append(rows: Buffer): Promise<void> {
     const room = this.buffer.subarray(0, -CHECKSUM_BYTES);
-    for (let at = 0; at < rows.length; ) {
+    for (let at = 0; at < rows.length;) {
       const bytes = rows.copy(room, this.filledBytes, at);
       at += bytes;
       this.filledBytes += bytes;

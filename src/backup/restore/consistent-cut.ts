@@ -8,7 +8,6 @@
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { decodeEntry } from '../../slot/model/log-entry.js';
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
-import { groupBy } from '../../util/group-by.js';
 import { maxOf } from '../../util/lists.js';
 import type { Cut } from '../catalog/cut.js';
 
@@ -41,9 +40,9 @@ export function extendToConsistentCut(
   cut: Pick<Cut, 'indexOf' | 'extend'>,
   records: readonly TxnLogRecord[],
 ): void {
-  const txns = [...groupBy(records, ({ txnId }) => txnId).values()].map(withoutRetries);
+  const txns = [...Map.groupBy(records, ({ txnId }) => txnId).values()].map(withoutRetries);
   const isIncluded = ({ groupId, index }: TxnLogRecord): boolean => index <= cut.indexOf(groupId);
-  for (let hasChanged = true; hasChanged; ) {
+  for (let hasChanged = true; hasChanged;) {
     hasChanged = false;
     for (const txn of txns) {
       const phase = maxOf(txn.filter(isIncluded).map(({ kind }) => PHASES[kind]));

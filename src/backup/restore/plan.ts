@@ -2,7 +2,6 @@
 import type { TableInfo } from '../../cluster/topology.js';
 import { decodeEntryTimestamp } from '../../slot/model/log-entry.js';
 import { comparePositions, type Interval } from '../../slot/model/position.js';
-import { groupBy } from '../../util/group-by.js';
 import { pushAll } from '../../util/lists.js';
 import { Cut, positionsOf } from '../catalog/cut.js';
 import { type GroupHistory, type LogRange, limitOf } from '../catalog/history.js';
@@ -39,7 +38,7 @@ export async function planRestore(
   selected: readonly SelectedTable[],
 ): Promise<TablePlan[]> {
   const plans: TablePlan[] = [];
-  for (const tables of groupBy(selected, ({ timeMs }) => timeMs).values()) {
+  for (const tables of Map.groupBy(selected, ({ timeMs }) => timeMs).values()) {
     // Corruption in another table must not prevent the restore. That table then counts as not backed up.
     const wanted = tables.filter(({ isWanted }) => isWanted);
     pushAll(

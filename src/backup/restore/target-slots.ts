@@ -17,7 +17,6 @@ import {
   slotOf,
   slotOfKey,
 } from '../../slot/model/table-layout.js';
-import { groupBy } from '../../util/group-by.js';
 import type { KeyPiece } from './key-batches.js';
 
 /** Long enough for a machine to restart, because a failed restore starts over. */
@@ -106,7 +105,7 @@ export class TargetSlots {
 
   sendPieces(step: 'put' | 'compare', pieces: readonly KeyPiece[]): Promise<void> {
     return this.withCurrentTable(async (table) => {
-      for (const [slot, owned] of groupBy(pieces, ({ key }) => slotOfKey(table, key))) {
+      for (const [slot, owned] of Map.groupBy(pieces, ({ key }) => slotOfKey(table, key))) {
         const [keys, values] = [owned.map(({ key }) => key), owned.map(({ piece }) => piece)];
         await this.send(table, slot, { step, keys, values });
       }

@@ -14,12 +14,7 @@ export interface Findings {
 }
 
 type TlsKey =
-  | 'tlsCertFile'
-  | 'tlsKeyFile'
-  | 'tlsCaFile'
-  | 'tlsCaKeyFile'
-  | 'respTlsCertFile'
-  | 'respTlsKeyFile';
+  'tlsCertFile' | 'tlsKeyFile' | 'tlsCaFile' | 'tlsCaKeyFile' | 'respTlsCertFile' | 'respTlsKeyFile';
 type TlsSettings = { readonly [Key in TlsKey]?: string | undefined };
 
 const EXPIRY_WARNING_MS = 14 * 86_400_000;

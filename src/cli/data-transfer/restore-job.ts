@@ -11,7 +11,6 @@ import type { Scratch } from '../../backup/restore/scratch.js';
 import { collectListOption } from '../../runtime/config.js';
 import { expandPath } from '../../runtime/config-parsing.js';
 import type { Env } from '../../runtime/env.js';
-import { groupBy } from '../../util/group-by.js';
 import { plural } from '../../util/plural.js';
 import { type BackupLocation, formatMib, isoTime } from './backup-location.js';
 
@@ -90,7 +89,7 @@ export class RestoreJob {
   }
 
   describe(verb: string): string[] {
-    return [...groupBy(this.plans, ({ timeMs }) => timeMs)].map(
+    return [...Map.groupBy(this.plans, ({ timeMs }) => timeMs)].map(
       ([timeMs, plans]) =>
         `${verb} tables as of ${isoTime(timeMs)}: ${plans.map(({ info }) => info.name).join(', ')}`,
     );

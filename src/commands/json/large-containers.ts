@@ -200,7 +200,7 @@ export function loadContainers(
   containers: readonly ContainerRef[],
   referencesIn: (row: Pair, isMember: boolean) => ContainerRef | undefined,
 ): void {
-  for (let level = containers; level.length > 0; ) {
+  for (let level = containers; level.length > 0;) {
     rows.getAll(level.flatMap(({ id }) => elementBounds(id)));
     const ranges = level.map(({ id }) => {
       const [from, to] = elementBounds(id);

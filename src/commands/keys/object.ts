@@ -241,7 +241,7 @@ function estimateValueBytes(view: View, key: Buffer, samples: number): number | 
 
 /** Unlike `all`, this does not load the entire collection first. */
 function* scanInSteps(fields: Fields, count: number): Iterable<Pair> {
-  for (let position: number | undefined = 0; position !== undefined; ) {
+  for (let position: number | undefined = 0; position !== undefined;) {
     const page = fields.scan(position, count);
     yield* page.pairs;
     position = page.next;

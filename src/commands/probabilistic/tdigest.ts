@@ -301,7 +301,7 @@ export function mergeTDigests(digests: readonly MergedTDigest[], compression: nu
   let result: MergedTDigest = { head: emptyTDigest(compression), centroids: [] };
   for (const { head, centroids } of digests) {
     result = mergeCentroids(result.head, result.centroids);
-    for (let from = 0; from < centroids.length; ) {
+    for (let from = 0; from < centroids.length;) {
       const freeCapacity = Math.max(0, capacity - 1 - result.centroids.length);
       const batch = centroids.slice(from, from + freeCapacity);
       from += freeCapacity;

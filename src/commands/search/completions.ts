@@ -55,7 +55,7 @@ function* fuzzyRanks(rows: Ordered, characters: readonly string[]): Generator<Ra
   for (const [at, character] of characters.entries()) {
     const [head, tail] = [characters.slice(0, at).join(''), characters.slice(at + 1).join('')];
     yield ranksOf(rows, head + tail);
-    for (let [rank, to] = ranksOf(rows, head); rank < to; ) {
+    for (let [rank, to] = ranksOf(rows, head); rank < to;) {
       const [next = '\0'] = rows.at(rank)!.key.toString().slice(head.length);
       if (next !== '\0') yield* [tail, character + tail].map((rest) => ranksOf(rows, head + next + rest));
       rank = Math.max(rank + 1, ranksOf(rows, head + next)[1]);

@@ -55,7 +55,7 @@ function parseOptions(args: Args, port: Session['port']): HotKeysOptions {
   let options: HotKeysOptions = {
     ...{ isCpu, isNet, count: COUNT_DEFAULT, seconds: 0, sample: 1, slots: undefined },
   };
-  for (let at = 4 + metrics; at < args.length; ) {
+  for (let at = 4 + metrics; at < args.length;) {
     const [arg, value] = [args[at]!, args[at + 1]];
     if (value === undefined) throw syntaxError();
     if (isKeyword(arg, 'slots')) {

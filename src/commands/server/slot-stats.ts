@@ -108,7 +108,7 @@ async function sortSlots(
 async function countKeys(table: TableView, slots: readonly number[]): Promise<ReadonlyMap<number, number>> {
   const sorted = [...slots].sort((a, b) => a - b);
   const counted = new Map<number, number>();
-  for (let from = 0; from < sorted.length; ) {
+  for (let from = 0; from < sorted.length;) {
     let to = from;
     while (sorted[to + 1] === sorted[to]! + 1) to++;
     const counts = await table.countKeys(sorted[from]!, sorted[to]!);

@@ -34,7 +34,7 @@ export function findIdleEntries(stream: Stream, { group, minIdleMs, count, nowMs
   // The sort is stable, so entries with the same delivery time stay in ID order.
   candidates.sort((a, b) => a.deliveredMs - b.deliveredMs);
   const found: IdleEntry[] = [];
-  for (let at = 0; at < candidates.length && found.length < count; ) {
+  for (let at = 0; at < candidates.length && found.length < count;) {
     const batch = candidates.slice(at, at + count - found.length);
     const values = stream.rows.getAll(batch.map(({ id }) => entryKey(id)));
     batch.forEach((pending, i) => {

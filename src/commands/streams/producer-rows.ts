@@ -103,7 +103,7 @@ export function summarizeProducers(stream: Stream, nowMs: number): ProducerSumma
   const { from, to } = rangeOfKinds(stream, BY_PRODUCER, BY_PRODUCER);
   let producers = 0;
   // Visits the newest message of each producer.
-  for (let end = to; end > from; ) {
+  for (let end = to; end > from;) {
     const { key } = stream.rows.at(end - 1)!;
     const prefix = key.subarray(0, 5 + key.readUInt32BE(1));
     if (readId(key, prefix.length) >= oldestId) producers++;

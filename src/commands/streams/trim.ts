@@ -116,7 +116,7 @@ function parseNonNegative(bytes: Buffer, name: string): number {
  */
 export function parseTrimOptions(args: Args): TrimSpec & { readonly level: number } {
   const options = new TrimOptionsParser();
-  for (let at = 2; at < args.length; ) {
+  for (let at = 2; at < args.length;) {
     const next = options.parseOption(args, at);
     if (next === at) throw syntaxError();
     at = next;

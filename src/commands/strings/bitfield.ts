@@ -41,7 +41,7 @@ const BAD_TYPE =
 function parseOps(args: Args): BitfieldOp[] {
   const ops: BitfieldOp[] = [];
   let overflow: Overflow = 'wrap';
-  for (let at = 2; at < args.length; ) {
+  for (let at = 2; at < args.length;) {
     const remaining = args.length - at - 1;
     const keyword = args[at]!;
     if (isKeyword(keyword, 'get') && remaining >= 2) {

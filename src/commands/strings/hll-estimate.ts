@@ -22,7 +22,7 @@ function tau(fraction: number): number {
   let x = fraction;
   let weight = 1;
   let sum = 1 - x;
-  for (let previous = Number.NaN; previous !== sum; ) {
+  for (let previous = Number.NaN; previous !== sum;) {
     previous = sum;
     x = Math.sqrt(x);
     weight *= 0.5;
@@ -37,7 +37,7 @@ function sigma(fraction: number): number {
   let x = fraction;
   let weight = 1;
   let sum = x;
-  for (let previous = Number.NaN; previous !== sum; ) {
+  for (let previous = Number.NaN; previous !== sum;) {
     previous = sum;
     x *= x;
     sum += x * weight;

@@ -56,7 +56,7 @@ const pfdebug = {
 /** Formats the runs in Redis' notation, in which `Z` is a two-byte run of zeros. */
 function formatRuns(sketch: Buffer): readonly string[] {
   const formatted: string[] = [];
-  for (const runs = new RunIterator(sketch); runs.next(); ) {
+  for (const runs = new RunIterator(sketch); runs.next();) {
     const { value, from, to, at, end } = runs;
     formatted.push(value > 0 ? `v:${value},${to - from}` : `${end - at === 2 ? 'Z' : 'z'}:${to - from}`);
   }

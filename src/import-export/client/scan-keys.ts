@@ -19,7 +19,7 @@ export async function* scanKeys(
   database?: string,
 ): AsyncGenerator<readonly Buffer[]> {
   const select = database === undefined ? [] : [['SELECT', database]];
-  for (let cursor: Arg | undefined = '0'; cursor !== undefined; ) {
+  for (let cursor: Arg | undefined = '0'; cursor !== undefined;) {
     const replies = await sendWithRetries(runner, env, [...select, ['SCAN', cursor, 'COUNT', SCAN_COUNT]]);
     const { next, elements } = parseScanReply(replies.at(-1));
     yield elements;

@@ -143,7 +143,7 @@ export class LargeValueReader {
     const batch = new AdaptiveBatch({ first: 1, min: 1, max: this.chunkElementsMax, bytes: CHUNK_BYTES });
     let count = 0;
     let expires = false;
-    for (let cursor: Buffer | undefined = FIRST_CURSOR; cursor !== undefined; ) {
+    for (let cursor: Buffer | undefined = FIRST_CURSOR; cursor !== undefined;) {
       const { part, next } = await readCollectionChunk(send, { kind, key, cursor, count: batch.size });
       let value: Value = { ...part, count: countElements(part) };
       if (part.kind === 'hash') {

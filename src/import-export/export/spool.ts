@@ -20,7 +20,7 @@ export class Spool {
       this.file = await open(this.path, 'wx+', 0o600);
       await unlink(this.path);
     }
-    for (let written = 0; written < bytes.length; ) {
+    for (let written = 0; written < bytes.length;) {
       const { bytesWritten } = await this.file.write(bytes, written, bytes.length - written, this.length);
       written += bytesWritten;
       this.length += bytesWritten;
@@ -33,7 +33,7 @@ export class Spool {
   }
 
   async *read(): AsyncGenerator<Buffer, void> {
-    for (let at = 0; at < this.length; ) {
+    for (let at = 0; at < this.length;) {
       const chunk = Buffer.allocUnsafe(Math.min(READ_BYTES, this.length - at));
       const { bytesRead } = await this.file!.read(chunk, 0, chunk.length, at);
       if (bytesRead === 0) throw new Error('the temporary export file was truncated unexpectedly');

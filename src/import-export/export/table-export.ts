@@ -82,7 +82,7 @@ class TableExport {
     for (const code of await this.libraries()) yield encodeLibrary(code);
     if (this.deps.onlyFunctions) return;
     yield encodeSelectDatabase(0);
-    for (let cursor: Arg | undefined = '0'; cursor !== undefined; ) {
+    for (let cursor: Arg | undefined = '0'; cursor !== undefined;) {
       const [reply] = await this.read([['SCAN', cursor, 'COUNT', SCAN_COUNT]]);
       const { next, elements }: ScanPage = parseScanReply(reply);
       yield* this.exportPage(elements);

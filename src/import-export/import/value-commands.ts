@@ -28,7 +28,6 @@ import {
   type ValuePart,
 } from '../../rdb/value.js';
 import { writeValue } from '../../rdb/write-value.js';
-import { groupBy } from '../../util/group-by.js';
 import { pushAll } from '../../util/lists.js';
 import type { CollectionPart } from '../client/collection-chunks.js';
 import { type Arg, type Argv, estimateCommandBytes } from '../client/command-encoding.js';
@@ -199,7 +198,7 @@ function* chunkedCommands<Element>(
 /** Yields one HPEXPIREAT command for each distinct field expiry time. */
 function* expireFields(key: Buffer, fields: readonly Field[]): Generator<Argv> {
   const volatile = fields.filter(({ expireAtMs }) => expireAtMs !== undefined);
-  for (const [timeMs, expiring] of groupBy(volatile, ({ expireAtMs }) =>
+  for (const [timeMs, expiring] of Map.groupBy(volatile, ({ expireAtMs }) =>
     Math.min(expireAtMs!, FIELD_EXPIRY_MS_MAX),
   )) {
     const names = expiring.map((field) => field.key);

@@ -1,7 +1,6 @@
 /** Copies keys from the source of a scan import to one table, and compares them with their copies. */
 
 import { toLatin1 } from '../../util/bytes.js';
-import { groupBy } from '../../util/group-by.js';
 import { AdaptiveBatch, type BatchLimits } from '../client/adaptive-batch.js';
 import type { Argv } from '../client/command-encoding.js';
 import { replyNumber } from '../client/reply-accessors.js';
@@ -104,7 +103,7 @@ export class KeyTransfer {
       });
     const visitAll = async (type: string, ofType: readonly TypedKey[]): Promise<void> => {
       const batch = this.batchFor(type);
-      for (let at = 0; at < ofType.length; ) {
+      for (let at = 0; at < ofType.length;) {
         const some = ofType.slice(at, at + batch.size);
         const meter = { bytes: 0 };
         await Promise.all(some.map((typed) => visitOrSkip(typed, meter)));
@@ -113,7 +112,7 @@ export class KeyTransfer {
       }
     };
     await Promise.all(
-      [...groupBy(typedKeys, ({ type }) => type)].map(([type, ofType]) => visitAll(type, ofType)),
+      [...Map.groupBy(typedKeys, ({ type }) => type)].map(([type, ofType]) => visitAll(type, ofType)),
     );
     return skipped;
   }

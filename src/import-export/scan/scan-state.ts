@@ -93,7 +93,7 @@ export class ScanState {
     };
     try {
       const { size } = await file.stat();
-      for (let offset = from; offset < size; ) {
+      for (let offset = from; offset < size;) {
         const length = (await readAt(offset, LENGTH_BYTES)).readUInt32LE();
         const keys = splitByLengths(await readAt(offset + LENGTH_BYTES, length));
         offset += LENGTH_BYTES + length;
@@ -142,7 +142,7 @@ function withLength(bytes: Buffer): Buffer {
 
 function splitByLengths(page: Buffer): Buffer[] {
   const keys: Buffer[] = [];
-  for (let at = 0; at < page.length; ) {
+  for (let at = 0; at < page.length;) {
     const end = at + LENGTH_BYTES + page.readUInt32LE(at);
     keys.push(page.subarray(at + LENGTH_BYTES, end));
     at = end;

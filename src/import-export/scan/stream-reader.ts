@@ -32,7 +32,7 @@ export async function* readStream(server: ReadConnection, key: Buffer): AsyncGen
   yield { kind: 'streamGroups', groups };
   const batch = new AdaptiveBatch(CHUNK_LIMITS);
   let count = 0;
-  for (let from = 1n; from <= lastId; ) {
+  for (let from = 1n; from <= lastId;) {
     const { size } = batch;
     const reply = await server.send([
       'XRANGE',

@@ -128,7 +128,7 @@ async function* readWholeString(server: ReadConnection, key: Buffer): Pieces {
 
 async function* readCollection(server: ReadConnection, key: Buffer, kind: CollectionPart['kind']): Pieces {
   const batch = new AdaptiveBatch(CHUNK_LIMITS);
-  for (let cursor: Buffer | undefined = FIRST_CURSOR; cursor !== undefined; ) {
+  for (let cursor: Buffer | undefined = FIRST_CURSOR; cursor !== undefined;) {
     const { part, next } = await readCollectionChunk(server.send, { kind, key, cursor, count: batch.size });
     batch.record(countElements(part), pieceBytes(part));
     if (part.kind === 'hash' && part.fields.length > 0 && server.traits.hasFieldExpiries)
@@ -141,7 +141,7 @@ async function* readCollection(server: ReadConnection, key: Buffer, kind: Collec
 /** Each integer becomes a member whose score is the same integer, rounded to a double. */
 async function* readSortedInt(server: ReadConnection, key: Buffer): Pieces {
   const count = CHUNK_LIMITS.max;
-  for (let from = '-inf'; ; ) {
+  for (let from = '-inf'; ;) {
     const ids = replyStrings(await server.send(['SIRANGEBYVALUE', key, from, '+inf', 'LIMIT', 0, count]));
     if (ids.length > 0)
       yield { kind: 'zset', members: ids.map((member) => ({ member, score: Number(member.toString()) })) };
@@ -156,7 +156,7 @@ async function* readJson(server: ReadConnection, key: Buffer): Pieces {
 }
 
 async function* readFilter(server: ReadConnection, key: Buffer, prefix: 'BF' | 'CF'): Pieces {
-  for (let cursor = 0; ; ) {
+  for (let cursor = 0; ;) {
     const [next, chunk] = replyItems(await server.send([`${prefix}.SCANDUMP`, key, cursor]));
     const isFirst = cursor === 0;
     cursor = replyNumber(next) ?? 0;

@@ -5,7 +5,6 @@
 
 import type { Reply } from '../../resp/reply.js';
 import { HASH_SLOTS, hash14 } from '../../slot/model/hash-slot.js';
-import { groupBy } from '../../util/group-by.js';
 import { replyItems, replyNumber, replyText } from '../client/reply-accessors.js';
 import { RespClient } from '../client/resp-client.js';
 import { formatAddress, type ServerAddress } from '../client/server-address.js';
@@ -84,7 +83,7 @@ function parseSlotRange(range: Reply, seed: ServerAddress): HashSlotRange {
 }
 
 function groupByMaster(ranges: readonly HashSlotRange[]): readonly Master[] {
-  const byAddress = groupBy(ranges, ({ address }) => formatAddress(address));
+  const byAddress = Map.groupBy(ranges, ({ address }) => formatAddress(address));
   return [...byAddress.values()].map((ownedRanges) => ({
     address: ownedRanges[0]!.address,
     owns: (key) => ownedRanges.some(({ first, last }) => first <= hash14(key) && hash14(key) <= last),

@@ -12,7 +12,6 @@
 import { isUnsupportedPayload } from '../../rdb/dump-payload.js';
 import { yieldToEventLoop } from '../../runtime/env.js';
 import { HASH_SLOTS, hash14 } from '../../slot/model/hash-slot.js';
-import { groupBy } from '../../util/group-by.js';
 import { type Argv, argToBuffer, estimateCommandBytes } from '../client/command-encoding.js';
 import { BatchWriter, type TargetDeps } from './batch-writer.js';
 import { withDeferredExpiry } from './deferred-expiries.js';
@@ -173,7 +172,7 @@ export class ImportTarget {
   }
 
   private async run({ singleWriter, crossWriter, barrier }: Round): Promise<void> {
-    const byWriter = groupBy(singleWriter, ({ destination }) => destination as number);
+    const byWriter = Map.groupBy(singleWriter, ({ destination }) => destination as number);
     const parallel = [...byWriter].map(([writer, writes]) => this.runBatches(this.writers[writer]!, writes));
     await Promise.all([...parallel, this.runBatches(this.crossSlotWriter, crossWriter)]);
     if (barrier === undefined) return;

@@ -59,7 +59,7 @@ function partitionWrites(writes: readonly RoutedWrite[]): Pick<Round, 'singleWri
   const crossWriter = new Set(writes.filter(({ destination }) => destination === 'several'));
   const crossWriterKeys = new Set([...crossWriter].flatMap(qualifiedKeys));
   // Repeat until nothing changes, because each added command brings more keys that other commands may share.
-  for (let previousSize = 0; previousSize < crossWriter.size; ) {
+  for (let previousSize = 0; previousSize < crossWriter.size;) {
     previousSize = crossWriter.size;
     for (const write of writes) {
       if (crossWriter.has(write) || !qualifiedKeys(write).some((name) => crossWriterKeys.has(name))) continue;

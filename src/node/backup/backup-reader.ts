@@ -100,7 +100,7 @@ export class BackupReader implements SlotReader {
     const isFullyApplied = lastIndex === last && slot.appliedPosition.index === last;
     const nowMs = slot.clock.nowMs();
     yield { lastIndex: last, nowMs, throughMs: isFullyApplied ? nowMs : slot.clock.lastStampMs };
-    for (let next = afterIndex + 1; next <= last; ) {
+    for (let next = afterIndex + 1; next <= last;) {
       const batch = await this.node.binlog.read(slot.replicaId, next, READ_BYTES);
       const entries = batch.filter(({ index }) => index <= last);
       if (entries[0]?.index !== next)

@@ -84,7 +84,7 @@ export class SnapshotTransfers {
     transfer.expiry?.cancel();
     try {
       yield transfer.header;
-      for (let offset = startOffset; transfer.reader === reader; ) {
+      for (let offset = startOffset; transfer.reader === reader;) {
         isInterrupted = false;
         const rows = await transfer.rowsAt(offset);
         if (rows === undefined) return;

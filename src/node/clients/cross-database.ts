@@ -30,9 +30,7 @@ export function databaseArgIndex({ spec, argv }: Request, isInTransaction: boole
  * table's id (`crossDatabase`), or an error.
  */
 export type ResolvedCommand =
-  | { readonly sameDatabase: Buffer[] }
-  | { readonly crossDatabase: Request }
-  | Reply;
+  { readonly sameDatabase: Buffer[] } | { readonly crossDatabase: Request } | Reply;
 
 /**
  * Resolves MOVE or `COPY ... DB n`. `own` is the connection's table and `other` the one that the command

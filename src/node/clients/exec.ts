@@ -7,7 +7,6 @@ import { array, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { TableSearch } from '../../search/service.js';
 import type { CommandBatch } from '../../slot/model/request-body.js';
 import { expectedRangeOfGroup } from '../../slot/model/table-layout.js';
-import { groupBy } from '../../util/group-by.js';
 import { outcomeToReply } from '../routing/error-replies.js';
 import type { RouteOutcome } from '../routing/route.js';
 import {
@@ -108,7 +107,7 @@ async function findIndexedKeys(
 ): Promise<MayBeIndexed> {
   const filters = new Map<number, (key: Buffer) => boolean>();
   const searches = commands.filter(({ request }) => request.spec.group === 'search');
-  for (const [tableId, ofTable] of groupBy(searches, ({ table }) => table?.tableId)) {
+  for (const [tableId, ofTable] of Map.groupBy(searches, ({ table }) => table?.tableId)) {
     if (tableId === undefined) continue;
     const search = await session.openSearch(tableId);
     filters.set(tableId, await search.indexedKeys(ofTable.map(({ request }) => request)));

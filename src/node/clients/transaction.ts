@@ -19,7 +19,6 @@ import { error, OK, type Reply, simple } from '../../resp/reply.js';
 import { type MemoryAccount, Reservation, SMALL_BYTES } from '../../runtime/memory/account.js';
 import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import { invariant } from '../../util/assert.js';
-import { groupBy } from '../../util/group-by.js';
 import type { Watched } from '../routing/dist-txn.js';
 import { CROSS_SLOT, outcomeToReply } from '../routing/error-replies.js';
 import { sendToSlots } from '../routing/send-to-slots.js';
@@ -192,7 +191,7 @@ export class Transaction {
   async watchKeys({ spec, argv, keys }: Request, table: TableInfo, queue: SessionQueue): Promise<Reply> {
     if (this.isOpen) return error('ERR WATCH inside MULTI is not allowed');
     const results = await sendToSlots(queue, table, 'read', (latest) =>
-      [...groupBy(keys, (key) => groupIdOfKey(latest, key))].map(([groupId, slotKeys]) => ({
+      [...Map.groupBy(keys, (key) => groupIdOfKey(latest, key))].map(([groupId, slotKeys]) => ({
         groupId,
         argv: [argv[0]!, ...slotKeys],
       })),

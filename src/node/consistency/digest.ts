@@ -211,7 +211,7 @@ class RangeHasher {
       stored: (key, value) => [key, value],
       buffered: (row, key) => [key, kind.value(row)],
     };
-    for (let from: Buffer | undefined = range.from; from !== undefined && this.source.buffer.isValid(); ) {
+    for (let from: Buffer | undefined = range.from; from !== undefined && this.source.buffer.isValid();) {
       // Rows beyond the budget would be read in vain.
       const rowsLeft =
         this.rows === 0 ? 0 : Math.ceil(this.budget / (ROW_COST_BYTES + this.bytes / this.rows));

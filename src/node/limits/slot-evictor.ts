@@ -159,7 +159,7 @@ export class SlotEvictor {
   private async sweep(job: Job): Promise<void> {
     const { slot } = this;
     const { sample } = this.usage;
-    for (let passed = 0; this.shouldSweep && passed <= slot.state.keys; ) {
+    for (let passed = 0; this.shouldSweep && passed <= slot.state.keys;) {
       if (passed > 0) await job.yield();
       // On a busy node a read takes several event loop iterations, which is too long for many slots to take turns.
       if (this.debt >= 1) job.endStep();

@@ -65,7 +65,7 @@ export async function sendDistTxn(
   const isReadOnly = !txnCommands.some(({ request }) => isWrite(request.spec));
   const isLedLocally = (groupId: number): boolean =>
     isReadOnly && deps.router.leaders.get(groupId)?.nodeId === deps.router.nodeId;
-  for (let attempt = 1; ; ) {
+  for (let attempt = 1; ;) {
     const currentCommands = txnCommands.map((command) => ({
       ...command,
       table: deps.topology().tableById(command.table.tableId) ?? command.table,

@@ -83,7 +83,7 @@ export class SalvageSource {
   /** Yields the keys that are stored in a range of one physical id, and belong to none of these states. */
   async *unownedKeys(whole: EngineRange, stateIds: readonly number[]): AsyncGenerator<Buffer, void> {
     const owners = stateIds.filter((stateId) => this.engine.isStoredIn(stateRange(stateId), whole));
-    for (let range: EngineRange = { ...whole, keysOnly: true }; ; ) {
+    for (let range: EngineRange = { ...whole, keysOnly: true }; ;) {
       const keys = await readFirstRows(this.remains.tree, range, STEP_ROWS, (key) => key);
       if (keys.length === 0) return;
       yield* keys.filter((key) => !owners.some((stateId) => this.engine.ownsRow(stateId, key)));
@@ -93,7 +93,7 @@ export class SalvageSource {
 
   /** Yields the rows of a range. An unreadable one has `CORRUPT_VALUE`. */
   async *rows(whole: EngineRange): AsyncGenerator<EngineRow, void> {
-    for (let range = whole; ; ) {
+    for (let range = whole; ;) {
       const step = await readOneStep(this.engine, range, STEP_ROWS).catch(catchCorruption);
       const rows =
         step instanceof Error ? await readStepTolerantly(this.engine, range, CAREFUL_STEP_ROWS) : step;
@@ -111,7 +111,7 @@ export class SalvageSource {
 
   /** Yields every state id under which rows are stored. */
   async *stateIds(): AsyncGenerator<number, void> {
-    for (let next = 1; ; ) {
+    for (let next = 1; ;) {
       const range = { from: u32(next), to: BEYOND_ALL_KEYS, keysOnly: true } as const;
       const [stateId] = await readFirstRows(this.remains.tree, range, 1, (key) => key.readUInt32BE());
       if (stateId === undefined) return;

@@ -64,7 +64,7 @@ async function findUnappliedChange(
   { replicaId, descriptor, status: { lastIndex } }: NodeSlot,
   appliedIndex: number,
 ): Promise<PendingChange> {
-  for (let next = appliedIndex + 1; next <= lastIndex; ) {
+  for (let next = appliedIndex + 1; next <= lastIndex;) {
     const entries = await binlog.read(replicaId, next, READ_BYTES);
     if (entries.length === 0) break;
     const bodies = entries.flatMap(({ kind, data }) => (kind === 'command' ? decodeEntry(data).bodies : []));

@@ -18,7 +18,6 @@ import type { StateMachine } from '../../slot/model/state-machine.js';
 import type { Savepoint } from '../../slot/model/txn.js';
 import { Restarts } from '../../slot/state/pool/restarts.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
-import { groupBy } from '../../util/group-by.js';
 import type { LocksByGroup, TableCommand } from '../routing/dist-txn.js';
 import { chunk } from './chunk.js';
 import { type DistTxnTables, TableTxns } from './dist-txn-tables.js';
@@ -176,7 +175,7 @@ export class CommandExecutor {
         for (const [name, tableKey] of missingRecords(result)) missing.set(name, tableKey);
     }
     this.shouldPrefetch = missing.size > initialCount;
-    const byTable = groupBy([...missing.values()], ({ tableId }) => tableId);
+    const byTable = Map.groupBy([...missing.values()], ({ tableId }) => tableId);
     await Promise.all([...byTable].map(([tableId, keys]) => this.loadRecords(tableId, keys)));
     return this.load(fault);
   }

@@ -23,7 +23,6 @@ import type { ScanCursors } from '../../slot/state/scan/cursors.js';
 import { SlotState } from '../../slot/state/slot-state.js';
 import { encodeWriteSet, type GenerationChanges, type WriteSet } from '../../slot/state/write-set.js';
 import { invariant } from '../../util/assert.js';
-import { groupBy } from '../../util/group-by.js';
 import type { GroupKey, LocksByGroup } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { chunk } from './chunk.js';
@@ -94,11 +93,11 @@ export class DistTxnTables {
    */
   async fetchInBatches(locks: LocksByGroup, memory: RecordMemory): Promise<void> {
     this.isFetchingBatches = true;
-    for (const [table, groups] of groupBy([...locks], ([groupId]) => this.tableOfGroup(groupId))) {
+    for (const [table, groups] of Map.groupBy([...locks], ([groupId]) => this.tableOfGroup(groupId))) {
       if (table === undefined) continue;
       const names = groups.flatMap(([, lock]) => [...lock.keys()]);
       const rowOf = (name: string): Buffer => keyInState(0, rowName(fromKeyName(name), isByRange(table)));
-      for (let at = 0; at < names.length; ) {
+      for (let at = 0; at < names.length;) {
         const batch = names.slice(at, at + memory.batchKeys);
         at += batch.length;
         this.batchBytes = 0;

@@ -64,7 +64,7 @@ export class LockSet {
       groups: this.groups,
     });
     const groups = [...wanted].sort(([id], [otherId]) => id - otherId);
-    for (let first = 0; first < groups.length; ) {
+    for (let first = 0; first < groups.length;) {
       const remaining = groups.slice(first);
       const failures = await this.tryAcquireInParallel(remaining);
       const firstRejected = failures.findIndex((failure) => failure !== undefined);

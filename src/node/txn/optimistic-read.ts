@@ -48,10 +48,7 @@ export type OptimisticReadDeps = Pick<
  * locks, for example because a script modified keys.
  */
 export type ReadOutcome =
-  | ExecutionResult
-  | 'changed'
-  | 'writes'
-  | Extract<RouteOutcome, { kind: 'rejected' }>;
+  ExecutionResult | 'changed' | 'writes' | Extract<RouteOutcome, { kind: 'rejected' }>;
 
 /** Aborts the attempt when a slot rejects a read or reports a change. */
 class ReadAborted extends Error {

@@ -17,7 +17,6 @@ import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
 import { isPageRow } from '../../slot/state/write-set.js';
 import type { Engine, EngineIterator } from '../../storage/engine/engine.js';
-import { groupBy } from '../../util/group-by.js';
 import { chunk } from './chunk.js';
 
 export interface RemoteRowsDeps {
@@ -142,7 +141,7 @@ export class RemoteRowsEngine implements Engine {
     txnId: string | undefined,
     into: Map<string, Buffer | undefined>,
   ): readonly Promise<void>[] {
-    return [...groupBy(missing, ({ groupId }) => groupId)].flatMap(([groupId, rows]) => {
+    return [...Map.groupBy(missing, ({ groupId }) => groupId)].flatMap(([groupId, rows]) => {
       const names = rows.map(({ name }) => name);
       return chunk(names, ROWS_PER_REQUEST_MAX).map((slice) => this.fetch(groupId, txnId, slice, into));
     });

@@ -149,7 +149,7 @@ export class TableTxn extends WriteTxn {
   override clear(): void {
     const start = this.isByRange ? '' : 0;
     const keys: Buffer[] = [];
-    for (let from: ScanPosition | undefined = start; from !== undefined; ) {
+    for (let from: ScanPosition | undefined = start; from !== undefined;) {
       const page: ScanPage = this.scan({ from, count: CLEAR_BATCH_KEYS });
       for (const { key } of page.keys) keys.push(key);
       from = page.next;

@@ -2,7 +2,6 @@
 
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import type { GroupInfo } from '../../cluster/topology.js';
-import { groupBy } from '../../util/group-by.js';
 import { acceptsReplicas, allGroups, type NodeRecord, type State } from '../model.js';
 import { findSeparableGroups, type MoveNode } from '../operations/move-plan.js';
 import { countMachines } from '../replica-placement.js';
@@ -37,7 +36,7 @@ export function placementRisks(state: State, view: ReplicasView): readonly Risk[
       const risk = diagnose(group);
       return risk === undefined ? [] : [{ ...risk, slot }];
     });
-    return [...groupBy(found, ({ text }) => text)].map(([text, same]) => ({
+    return [...Map.groupBy(found, ({ text }) => text)].map(([text, same]) => ({
       kind: same[0]!.kind,
       text: `table ${name}, ${formatSlotRanges(same.map(({ slot }) => slot))}: ${text}`,
     }));
@@ -65,7 +64,7 @@ function quorumZoneRisk(members: readonly NodeRecord[]): Risk | undefined {
 
 function mostCommon(names: readonly string[]): { readonly name: string; readonly count: number } {
   let best = { name: '', count: 0 };
-  for (const [name, { length }] of groupBy(names, (each) => each))
+  for (const [name, { length }] of Map.groupBy(names, (each) => each))
     if (length > best.count) best = { name, count: length };
   return best;
 }

@@ -46,7 +46,7 @@ export class NodeChanges {
     const count = (state: State): number => replicasByNode(allGroups(state)).get(nodeId) ?? 0;
     const slots = count(this.catalog.state!);
     // Each commit changes one table, and stays in effect if a later one fails.
-    for (let remaining = slots; remaining > 0; ) {
+    for (let remaining = slots; remaining > 0;) {
       const state = await this.catalog.commit((current) =>
         planNextReplacement(current, nodeId, replacement?.nodeId, this.nodeRegistry),
       );

@@ -203,7 +203,7 @@ class MovePlanner {
   rebalance(): void {
     if (this.targets.length < 2) return;
     const average = this.targets.reduce((sum, { load }) => sum + load, 0) / this.targets.length;
-    for (let moved = true; moved; ) {
+    for (let moved = true; moved;) {
       moved = false;
       for (const from of [...this.targets].reverse()) {
         const excluded: ExcludedTargets = { zones: new Set(), nodes: new Set() };

@@ -11,7 +11,6 @@ import type { TableInfo } from '../../cluster/topology.js';
 import type { Log } from '../../runtime/env.js';
 import { comparePositions } from '../../slot/model/position.js';
 import { intervalOf, slotOf } from '../../slot/model/table-layout.js';
-import { groupBy } from '../../util/group-by.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
 import type { Risk } from '../health/risks.js';
@@ -142,7 +141,7 @@ function missingSplits(table: TableInfo, desired: TableInfo): readonly SplitRequ
   const missing = Array.from({ length: desired.slots }, (_, slot) => intervalOf(desired, slot).from)
     .filter((at) => intervalOf(table, slotOf(table, at)).from !== at)
     .sort(comparePositions);
-  return [...groupBy(missing, (at) => slotOf(table, at))]
+  return [...Map.groupBy(missing, (at) => slotOf(table, at))]
     .sort(([, a], [, b]) => b.length - a.length)
     .slice(0, Math.max(0, Math.min(CONCURRENT_SPLITS_MAX, desired.slots - table.slots)))
     .map(([slot, inside]) => ({ groupId: table.groups[slot]!.groupId, at: inside[inside.length >> 1]! }));

@@ -3,7 +3,6 @@ import type { MeasureTableResponse } from '../../rpc/admin/admin-wire.js';
 import { grpcErrorMessage } from '../../rpc/grpc/grpc-client.js';
 import { hostPort } from '../../rpc/security/credentials.js';
 import { measureOnNode } from '../../rpc/services/storage-service.js';
-import { groupBy } from '../../util/group-by.js';
 import { PmError } from '../errors.js';
 import { findTable } from '../model.js';
 import type { StreamingCallDeps } from './streaming-call.js';
@@ -18,7 +17,7 @@ export async function measureTable(
   const state = manager.state();
   const table = findTable(state, name);
   if (table === undefined) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
-  const byLeader = groupBy(
+  const byLeader = Map.groupBy(
     table.groups.map(({ groupId }) => groupId),
     (groupId) => manager.nodeRegistry.leaderOf(groupId)?.nodeId,
   );

@@ -33,9 +33,7 @@ export const SPLIT_BLOCKED_MESSAGES: Readonly<Record<SplitBlockedReason, string>
 };
 
 export type LoadSplitDecision =
-  | { readonly at: Position }
-  | { readonly reason: SplitBlockedReason }
-  | undefined;
+  { readonly at: Position } | { readonly reason: SplitBlockedReason } | undefined;
 
 /**
  * Returns the acceptable split key that divides the load most evenly, or the reason why none is acceptable.

@@ -72,7 +72,7 @@ export class EtcdStore implements MetadataStore {
     const end = prefixEnd(this.encodeKey(prefix));
     const records: StoreRecord[] = [];
     let key = this.encodeKey(prefix);
-    for (let revision: string | undefined; ; ) {
+    for (let revision: string | undefined; ;) {
       const range = { key, range_end: end, limit: PAGE_RECORDS, ...(revision !== undefined && { revision }) };
       const response = await this.request(() => this.client.kv.range(range));
       revision ??= response.header.revision;

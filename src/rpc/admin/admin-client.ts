@@ -180,7 +180,7 @@ export class AdminClient extends PmClient {
 
   async listSlots(table: string): Promise<readonly AdminSlot[]> {
     const slots: AdminSlot[] = [];
-    for (let pageToken = ''; ; ) {
+    for (let pageToken = ''; ;) {
       const request = { table, pageSize: PAGE_SLOTS, pageToken };
       const page = await this.call<ListSlotsResponse>('ListSlots', request);
       pushAll(slots, page.slots);

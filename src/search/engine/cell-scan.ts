@@ -78,7 +78,7 @@ export class CellScan implements EstimateSink {
       clustered.length === 0
         ? 0
         : patience * (sumOf(sources, ({ count }) => count) / sumOf(clustered, ({ count }) => count) - 1);
-    for (let limit = (effort * minimum) / passingShare; queue.first !== undefined; ) {
+    for (let limit = (effort * minimum) / passingShare; queue.first !== undefined;) {
       const source = queue.first;
       const share = source.probes / source.cells;
       if (share >= limit + headStart && this.collector.threshold < Number.POSITIVE_INFINITY) {

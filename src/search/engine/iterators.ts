@@ -161,7 +161,7 @@ export class WordIterator extends ListIterator {
   override positions(): readonly number[] {
     const { list, weights } = this;
     const positions: number[] = [];
-    for (list.payload().varint(); list.at < list.end; ) {
+    for (list.payload().varint(); list.at < list.end;) {
       const isSearched = weights.fields[list.varint()] !== undefined;
       const position = list.varint();
       if (isSearched) positions.push(position);

@@ -118,7 +118,7 @@ export async function findNearest(
       (a, b) => a.distance - b.distance || compareNaturally(a.key, b.key),
     );
     const mayBeNearer = ({ bound }: Candidate): boolean => bound <= (top.worst?.distance ?? bound);
-    for (let at = 0; at < sorted.length && mayBeNearer(sorted[at]!); ) {
+    for (let at = 0; at < sorted.length && mayBeNearer(sorted[at]!);) {
       const batch = sorted.slice(
         at,
         at + Math.min(MEASURED_PER_BATCH.max, Math.max(MEASURED_PER_BATCH.min, Math.abs(at - knn.k))),

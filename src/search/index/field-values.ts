@@ -54,7 +54,7 @@ export function normalizeTag({ flags }: TagField, tag: string): string {
 }
 
 export function* tagsOf(field: TagField, value: string): Iterable<string> {
-  for (let from = 0; from <= value.length; ) {
+  for (let from = 0; from <= value.length;) {
     const to = endOfTag(field, value, from);
     const tag = tagOf(field, value.slice(from, to));
     if (tag !== undefined) yield tag;

@@ -159,7 +159,7 @@ export class ApproximateIndex implements DerivedIndex {
   ): Promise<void> {
     const { to } = this.range;
     const count = Math.min(BATCH_POSTINGS_MAX, Math.ceil(BATCH_ELEMENTS / this.field.dimensions));
-    for (let { from } = this.range; from < to; ) {
+    for (let { from } = this.range; from < to;) {
       await this.reader.sweep(from, to, count, ({ postings, next }) => {
         if (this.next !== file) return;
         for (const [row, value] of postings) visit(row, this.decode(value));

@@ -37,7 +37,7 @@ function nextGarbage(records: RecordReader): number | undefined {
 
 /** Works until nothing is left to do, or a step was not applied. */
 export async function maintain(slot: MaintainedSlot): Promise<void> {
-  for (let isApplied = true; isApplied; ) {
+  for (let isApplied = true; isApplied;) {
     const record = readIndexRecord(slot.host.records);
     if (record.backfill !== undefined) isApplied = await backfillBatch(slot, record);
     else isApplied = await cleanUp(slot, record);
@@ -80,7 +80,7 @@ async function cleanUp(slot: MaintainedSlot, { revision }: IndexRecord): Promise
   for (const name of postings.derived.keys())
     if (name.startsWith(`${indexId}/`)) postings.derived.delete(name);
   const range = prefixRange(indexPrefix(indexId));
-  for (let from: string | undefined = range.from; from !== undefined; ) {
+  for (let from: string | undefined = range.from; from !== undefined;) {
     let rows: readonly string[] = [];
     await postings.sweep(from, range.to, ROWS_PER_STEP, (batch) => {
       rows = batch.postings.map(([row]) => row);

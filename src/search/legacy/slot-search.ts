@@ -72,7 +72,7 @@ export class SlotSearch {
     if (this.sortField !== undefined && knn === undefined && this.request.limit > 0)
       await this.readSortValues(this.sortField);
     let page = await this.selectPage();
-    for (let isCurrent = false; ; ) {
+    for (let isCurrent = false; ;) {
       const unloaded = page.map(({ key }) => key).filter((key) => !this.documents.has(key));
       if (isCurrent && unloaded.length === 0) break;
       let hasChanged = false;

@@ -41,7 +41,7 @@ export function matchesPattern(pattern: Pattern, text: string): boolean {
 /** On a mismatch, it lets the most recent star take one more character. */
 function matchesWildcard(pattern: readonly string[], text: readonly string[]): boolean {
   let [at, star, starEnd] = [0, -1, 0];
-  for (let position = 0; position < text.length; ) {
+  for (let position = 0; position < text.length;) {
     const isEscaped = pattern[at] === '\\';
     if (pattern[at] === '*') [star, starEnd] = [at++, position];
     else if (pattern[at] === '?' || pattern[isEscaped ? at + 1 : at] === text[position]) {

@@ -56,7 +56,7 @@ export async function sortInSteps<Item>(
   await pause();
   const right = await sortInSteps(items.slice(items.length >> 1), pause, compare);
   const merged: Item[] = [];
-  for (let l = 0, r = 0; l + r < items.length; ) {
+  for (let l = 0, r = 0; l + r < items.length;) {
     const isLeftNext =
       r === right.length ||
       (l < left.length && (compare ? compare(left[l]!, right[r]!) <= 0 : left[l]! <= right[r]!));

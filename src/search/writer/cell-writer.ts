@@ -274,7 +274,7 @@ class CellMerger {
     const capacity = Math.min(cellOf.length, Math.floor(MERGE_BUFFER_BYTES / rowBytes));
     const buffer = Buffer.allocUnsafeSlow(capacity * rowBytes);
     const packer = new RowPacker(out);
-    for (let [written, cell] = [0, 0]; written < cellOf.length; ) {
+    for (let [written, cell] = [0, 0]; written < cellOf.length;) {
       const [first, next] = [written, starts.slice()];
       await this.scan((row, at) => {
         const place = next[cellOf[at]!]!++ - first;

@@ -32,7 +32,7 @@ export class StepLog {
   /** The steps are in flight together. */
   async putBlocks(writer: WriterId, run: string, all: readonly (readonly [number, Buffer])[]): Promise<void> {
     const proposals = [];
-    for (let end = 0; end < all.length; ) {
+    for (let end = 0; end < all.length;) {
       const start = end;
       for (let bytes = 0; end < all.length && bytes < this.host.entryBytesTarget; end++)
         bytes += all[end]![1].length;

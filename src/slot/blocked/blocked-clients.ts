@@ -370,7 +370,7 @@ export class BlockedClients<R> {
   private serveQueue(waitQueue: WaitQueue<BlockedClient<R>>, view: View, woken: BlockedClient<R>[]): boolean {
     // Number of elements set aside for clients whose read is in progress.
     let claimed = 0;
-    for (let at = 0; at < waitQueue.length; ) {
+    for (let at = 0; at < waitQueue.length;) {
       const client = waitQueue.at(at);
       const { popCount } = client.target;
       if (this.availableCount(client, waitQueue, view) <= waitQueue.reserved + claimed) {

@@ -52,7 +52,7 @@ export function exceedsBatch({ records, packed, pages }: Layer, bytesMax: number
  */
 export async function writeNewPages(engine: Engine, frozen: Layer, bytesMax: number): Promise<void> {
   const pages = [...frozen.pages].filter(isUnreachable);
-  for (let end = 0; end < pages.length; ) {
+  for (let end = 0; end < pages.length;) {
     const start = end;
     for (let bytes = 0; end < pages.length && bytes < bytesMax; end++) bytes += pages[end]!.bytes;
     const rows = pages.slice(start, end);

@@ -280,7 +280,7 @@ export class Checkpointer {
     status: CheckpointStatus,
     extraWrites: ExtraWrites,
   ): Promise<void> {
-    for (let isCurrent = false; !isCurrent; ) {
+    for (let isCurrent = false; !isCurrent;) {
       const { checkpointedMeta } = status;
       if (checkpointedMeta !== undefined)
         return this.engine.write([...this.ids.counterWrites(), ...extraWrites(checkpointedMeta)], {

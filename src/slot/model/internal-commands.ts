@@ -28,13 +28,7 @@ import type { MergeTarget, NewSlot } from './range-records.js';
 import type { ScanPosition } from './txn.js';
 
 export type InternalCommand =
-  | TxnCommand
-  | AdminCommand
-  | MetadataCommand
-  | DigestCommand
-  | EvictCommand
-  | IndexCommand
-  | LoadCommand;
+  TxnCommand | AdminCommand | MetadataCommand | DigestCommand | EvictCommand | IndexCommand | LoadCommand;
 
 /**
  * The commands of a cross-slot transaction. `txnId` starts with the Raft group id of the transaction's

@@ -46,11 +46,7 @@ export interface InlineItems {
 }
 
 export type Body =
-  | PairsBody
-  | SortedBody
-  | ExpiringBody
-  | { readonly form: 'items'; readonly list: InlineItems }
-  | PagedBody;
+  PairsBody | SortedBody | ExpiringBody | { readonly form: 'items'; readonly list: InlineItems } | PagedBody;
 
 export interface PairsBody {
   readonly form: 'pairs';

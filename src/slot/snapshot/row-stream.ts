@@ -73,7 +73,7 @@ export class RowChunker {
   }
 
   private appendAcrossChunks(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (this.used === 0) this.chunk = Buffer.allocUnsafe(this.chunkBytes);
       const count = Math.min(bytes.length - at, this.chunkBytes - this.used);
       this.chunk.set(count === bytes.length ? bytes : bytes.subarray(at, at + count), this.used);
@@ -102,7 +102,7 @@ export class RowAssembler {
   add(chunk: Buffer): Row[] {
     this.checksum = extendChecksum(this.checksum, chunk);
     const rows: Row[] = [];
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       // Only a row that spans chunks is copied.
       const part = chunk.subarray(at, this.bytes === 0 ? chunk.length : at + this.neededBytes - this.bytes);
       at += part.length;

@@ -276,12 +276,12 @@ export async function* snapshotChunks(
     check();
     return view.rows.next(job?.isPaced ? ROWS_PER_READ.paced : unpacedRows);
   };
-  for (let page = await nextPage(); page.length > 0; ) {
+  for (let page = await nextPage(); page.length > 0;) {
     // The storage thread reads the next page while this one is being sent.
     const reading = job?.isPaced ? undefined : nextPage();
     const settled = reading?.catch(() => {});
     try {
-      for (let at = 0; at < page.length; ) {
+      for (let at = 0; at < page.length;) {
         at = fillChunk(view, page, at, chunker);
         yield* chunker.takeChunks(false);
       }

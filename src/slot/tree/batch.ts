@@ -143,7 +143,7 @@ function visitLevels(pages: Pages, root: TreeRoot, keys: readonly Buffer[]): Vis
 function partitionKeys({ page, from, to }: VisitedPage, keys: readonly Buffer[]): VisitedPage[] {
   const visits: VisitedPage[] = [];
   const inner = page as InnerPage;
-  for (let start = from; start < to; ) {
+  for (let start = from; start < to;) {
     const index = findChildIndex(inner, keys[start]!);
     let end = start + 1;
     if (index === inner.children.length - 1) end = to;

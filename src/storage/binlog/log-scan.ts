@@ -2,7 +2,6 @@
  * Reads the logs of many replicas in one pass over the binlog. Their frames are interleaved, so reading one log
  * after the other would read every segment once per replica.
  */
-import { groupBy } from '../../util/group-by.js';
 import { maxOf } from '../../util/lists.js';
 import type { BinlogEntry, ReplicaId } from './binlog.js';
 import { decodeEntries } from './entry-codec.js';
@@ -50,7 +49,7 @@ export async function* scanLogs(
     );
     const window = { segment, offset, endOffset: maxOf(taken.flat().map(({ endOffset }) => endOffset)) };
     // The segment may have been purged. Corruption is left to the scrub.
-    const frames = groupBy(
+    const frames = Map.groupBy(
       entryFrames(await read(window).catch(() => Buffer.alloc(0)), segment),
       ({ replicaId }) => replicaId,
     );
@@ -78,7 +77,7 @@ function earlier(one: Region, other: Region): Region {
 }
 
 function* entryFrames(bytes: Buffer, segment: number): Iterable<ValidFrame> {
-  for (let position = 0; position < bytes.length; ) {
+  for (let position = 0; position < bytes.length;) {
     const frame = parseFrame(bytes, position, segment);
     if (frame.kind === 'badHeader') return;
     if (frame.kind === 'good' && frame.recordKind === 'entries') yield frame;
@@ -92,7 +91,7 @@ function takeEntries(
   regions: readonly Region[],
   frames: readonly ValidFrame[],
 ): BinlogEntry[] {
-  const byTerm = groupBy(
+  const byTerm = Map.groupBy(
     frames.flatMap(({ payload }) => decodeEntries(payload)),
     ({ term }) => term,
   );

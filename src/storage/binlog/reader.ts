@@ -69,7 +69,7 @@ export class BinlogReader {
     const bytes = await this.files.read(path, region.offset, region.endOffset - region.offset);
     const entries: BinlogEntry[] = [];
     let skipped: Error | undefined;
-    for (let position = 0; position < bytes.length; ) {
+    for (let position = 0; position < bytes.length;) {
       const frame = parseFrame(bytes, position, region.segment);
       if (frame.kind !== 'good') {
         const error = new CorruptionError(
@@ -97,7 +97,7 @@ export class BinlogReader {
   private async collect(log: ReplicaLog, from: number, bytesMax: number): Promise<BinlogEntry[]> {
     const entries: BinlogEntry[] = [];
     let bytes = 0;
-    for (let next = from; ; ) {
+    for (let next = from; ;) {
       const region = log.regionOf(next);
       if (region === undefined) return entries;
       for (const entry of await this.readRegion(log.replicaId, region, next)) {

@@ -249,7 +249,7 @@ export function findFrame(bytes: Buffer, from: number, segment: number, base = 0
  * follows only the length fields, and validates nothing.
  */
 export function endOfFrames(bytes: Buffer, from: number): number {
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const length = at + FRAME_HEADER_BYTES > bytes.length ? 0 : bytes.readUInt32BE(at);
     if (length < FRAME_HEADER_BYTES || at + length > bytes.length) return at;
     at += length;

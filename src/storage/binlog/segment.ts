@@ -118,7 +118,7 @@ export function visitValidFrames(
   segment: number,
   visitor: SegmentVisitor,
 ): number {
-  for (let position = from; ; ) {
+  for (let position = from; ;) {
     const frame = parseFrame(bytes, position, segment, base);
     if (frame.kind !== 'good') return position;
     visitor.frame(frame);
@@ -162,7 +162,7 @@ class SegmentScanner implements SegmentScan {
   run(from: number): void {
     const { bytes, base, segment, visitor } = this;
     this.endBytes = from;
-    for (let position = from; position < this.fileBytes; ) {
+    for (let position = from; position < this.fileBytes;) {
       const end = visitValidFrames(bytes, base, position, segment, visitor);
       if (end > position) this.endBytes = end;
       position =
@@ -195,7 +195,7 @@ class SegmentScanner implements SegmentScan {
    * synced.
    */
   private hasLaterBatch(searchFrom: number): boolean {
-    for (let from = searchFrom; ; ) {
+    for (let from = searchFrom; ;) {
       const frame = findFrame(this.bytes, from, this.segment, this.base);
       if (frame === undefined) return false;
       if (frame.startsBatch) return true;

@@ -430,7 +430,7 @@ class LevelEngine implements Engine {
     native._clear();
     let operations = 0;
     let bytes = 0;
-    for (const row = PackedBatch.from(batch).cursor(); row.advance(); ) {
+    for (const row = PackedBatch.from(batch).cursor(); row.advance();) {
       const { slab, at } = row;
       const key = borrowKeyAt(slab, at);
       if (isDeletedAt(slab, at)) {

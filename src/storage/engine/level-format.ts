@@ -68,7 +68,7 @@ export class LevelLogScanner {
   }
 
   private scanBlock(block: Buffer, records: Buffer[]): void {
-    for (let at = 0; at + HEADER_BYTES <= block.length; ) {
+    for (let at = 0; at + HEADER_BYTES <= block.length;) {
       const startsRecord = block[at + 6] === FULL || block[at + 6] === FIRST;
       const fragment = startsRecord || this.invalidOffset === undefined ? readFragment(block, at) : undefined;
       if (fragment === undefined) {
@@ -103,7 +103,7 @@ export class LevelLogScanner {
 export function readCompleteRecords(bytes: Buffer, start: number): { records: Buffer[]; end: number } {
   const records: Buffer[] = [];
   const fragments: Buffer[] = [];
-  for (let [at, end] = [start, start]; ; ) {
+  for (let [at, end] = [start, start]; ;) {
     const restOfBlock = LOG_BLOCK_BYTES - (at % LOG_BLOCK_BYTES);
     if (restOfBlock < HEADER_BYTES) at += restOfBlock;
     const fragment = readFragment(bytes, at);
@@ -310,7 +310,7 @@ function readEntries(block: Buffer): BlockEntry[] {
     block.subarray(0, block.length - 4 - 4 * block.readUInt32LE(block.length - 4)),
   );
   const entries: BlockEntry[] = [];
-  for (let key = ''; !input.atEnd; ) {
+  for (let key = ''; !input.atEnd;) {
     const [sharedBytes, keyBytes, valueBytes] = [input.varint(), input.varint(), input.varint()];
     key = key.slice(0, sharedBytes) + input.latin1(keyBytes);
     entries.push({ key, value: input.raw(valueBytes) });

@@ -168,7 +168,7 @@ function applyEdits(manifest: Manifest, records: readonly Buffer[]): void {
 }
 
 function applyRecord(target: EditTarget, record: Buffer): void {
-  for (const input = new VarintReader(record); !input.atEnd; ) applyField(target, input);
+  for (const input = new VarintReader(record); !input.atEnd;) applyField(target, input);
 }
 
 function applyField(manifest: EditTarget, input: VarintReader): void {

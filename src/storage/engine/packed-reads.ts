@@ -23,7 +23,7 @@ export function isReadFull(rows: Slabs, options: ReadOptions | undefined): boole
 
 export function unpackValues(rows: readonly Uint8Array[]): (Buffer | undefined)[] {
   const values: (Buffer | undefined)[] = [];
-  for (const row = new PackedBatch(rows).cursor(); row.advance(); )
+  for (const row = new PackedBatch(rows).cursor(); row.advance();)
     values.push(isDeletedAt(row.slab, row.at) ? undefined : valueAt(row.slab, row.at));
   return values;
 }
@@ -49,7 +49,7 @@ export function iteratePacked(
 
 function unpackRows(step: PackedStep): EngineRow[] {
   const rows: EngineRow[] = [];
-  for (const row = new PackedBatch(step.rows).cursor(); row.advance(); ) {
+  for (const row = new PackedBatch(step.rows).cursor(); row.advance();) {
     const key = keyAt(row.slab, row.at);
     const value = valueAt(row.slab, row.at);
     const valueBytes = step.valueBytes.length === 0 ? undefined : step.valueBytes[rows.length];

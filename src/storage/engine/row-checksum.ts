@@ -32,7 +32,7 @@ const scratch = new Slab(Buffer.allocUnsafeSlow(1024));
 
 /** Copies the rows to `out`, with a checksum after each value. */
 export function appendChecksums(batch: PackedBatch, out: Slabs): void {
-  for (const row = batch.cursor(); row.advance(); ) {
+  for (const row = batch.cursor(); row.advance();) {
     const { slab, at } = row;
     const copy = out.copyRow(slab, at, CHECKSUM_BYTES);
     if (isDeletedAt(slab, at)) continue;

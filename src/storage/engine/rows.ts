@@ -40,7 +40,7 @@ export async function* getInParts(
   keys: readonly Buffer[],
   options: ReadOptions & { readonly bytesMax: number },
 ): AsyncGenerator<readonly (Buffer | undefined)[]> {
-  for (let at = 0, count = keys.length; at < keys.length; ) {
+  for (let at = 0, count = keys.length; at < keys.length;) {
     const values = await engine.getMany(keys.slice(at, at + count), options);
     at += values.length;
     // The keys that the engine omits are looked up in vain.

@@ -64,13 +64,12 @@ export class BlockCursor {
     const { block } = this;
     this.seekRestart(wanted);
     // The previous key, with its tag, has `matched` bytes in common with the wanted one, and then has `nextByte`.
-    for (let matched = 0, nextByte = 0; this.advance(); ) {
+    for (let matched = 0, nextByte = 0; this.advance();) {
       const { keyBytes, sharedBytes } = this;
       if (sharedBytes <= matched) {
         const start = this.valueStart - TAG_BYTES - keyBytes;
         const limit = Math.min(keyBytes + TAG_BYTES, wanted.length);
-        for (matched = sharedBytes; matched < limit && block[start + matched] === wanted[matched]; )
-          matched++;
+        for (matched = sharedBytes; matched < limit && block[start + matched] === wanted[matched];) matched++;
         nextByte = block[start + matched]!;
       }
       const isPrefix = matched >= Math.min(keyBytes, wanted.length);
@@ -86,7 +85,7 @@ export class BlockCursor {
   private seekRestart(wanted: Buffer): void {
     const { block, entriesEnd } = this;
     let low = 0;
-    for (let high = this.restarts - 1; low < high; ) {
+    for (let high = this.restarts - 1; low < high;) {
       const middle = (low + high + 1) >> 1;
       this.position = readUint32(block, entriesEnd + 4 * middle) + 1;
       const length = this.varint();

@@ -54,7 +54,7 @@ export class SortedKeys {
     }
     const head = headOf(key, prefix.length, key.length);
     let low = 0;
-    for (let high = heads.length; low < high; ) {
+    for (let high = heads.length; low < high;) {
       const middle = (low + high) >> 1;
       const isBelow =
         heads[middle] === head

@@ -26,7 +26,7 @@ export function scanRuns(
   const cursors = runs.map((run) => new RunCursor(run, range, source)).filter((cursor) => cursor.seek());
   const rows: EngineRow[] = [];
   let previous: Buffer | undefined;
-  for (let bytes = 0; cursors.length > 0 && rows.length < count && bytes < STEP_BYTES; ) {
+  for (let bytes = 0; cursors.length > 0 && rows.length < count && bytes < STEP_BYTES;) {
     let first = 0;
     for (let at = 1; at < cursors.length; at++) if (cursors[at]!.compare(cursors[first]!.key) < 0) first = at;
     const cursor = cursors[first]!;

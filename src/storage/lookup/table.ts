@@ -221,7 +221,7 @@ function parseIndex(
   const keys = new ByteWriter(block.length);
   const bounds: number[] = [];
   const handles: number[] = [];
-  for (const cursor = new BlockCursor().open(block); cursor.next(); ) {
+  for (const cursor = new BlockCursor().open(block); cursor.next();) {
     bounds.push(keys.length, keys.length + cursor.keyBytes);
     keys.raw(sliceOf(cursor.key, 0, cursor.keyBytes));
     handles.push(cursor.takeVarint(), cursor.takeVarint());

@@ -81,6 +81,6 @@ export class Channel<Remote> {
   }
 
   private post(message: Message): void {
-    this.port.postMessage(message);
+    this.port.postMessage(message, []);
   }
 }

@@ -103,7 +103,7 @@ export class PrefetchServer {
     const { ring } = this;
     const { enqueued } = ring;
     if ((enqueued - this.visited) >>> 0 > CELLS) this.visited = (enqueued - CELLS) | 0;
-    for (let reads = 0; !this.isClosed && this.visited !== ring.enqueued; ) {
+    for (let reads = 0; !this.isClosed && this.visited !== ring.enqueued;) {
       const cell = this.visited & (CELLS - 1);
       this.visited = (this.visited + 1) | 0;
       if (ring.dequeue(cell, RUNNING) !== QUEUED) continue;

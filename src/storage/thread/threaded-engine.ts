@@ -83,7 +83,7 @@ class ThreadedEngine implements Engine {
     const inline = new InlineReader(deps.layout, this.database, this.valueFiles);
     this.prefetcher = new Prefetcher(inline, () => this.channel.notify('prefetch'));
     this.channel = new Channel(thread, this.hostCalls());
-    thread.on('error', (cause) => this.onThreadFailed(`failed: ${cause.stack ?? cause}`));
+    thread.on('error', (cause: Error) => this.onThreadFailed(`failed: ${cause.stack ?? cause}`));
     thread.on('exit', (code) => this.onThreadFailed(`exited with code ${code}`));
   }
 

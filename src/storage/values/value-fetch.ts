@@ -61,7 +61,7 @@ export class ValueFetch {
         this.files.reader.readNow(file, offset, length, false, scratch),
       );
       if (bytes?.length !== length) return false;
-      for (let at = from; at < to; ) {
+      for (let at = from; at < to;) {
         const { pointer } = this.gaps[at]!;
         at = this.fillFrom(
           new Block(scratch.slice(pointer.offset - offset, pointer.blockBytes), pointer),

@@ -191,7 +191,7 @@ export class ValueFiles {
 
   /** Verifies the checksums of all blocks in a file. Like any read, it marks the file and rejects if it is corrupt. */
   async verify(file: ValueFile): Promise<void> {
-    for (let at = 0; at < file.lengthBytes; ) at = (await this.readBlocks(file, at, VERIFY_STEP_BYTES)).end;
+    for (let at = 0; at < file.lengthBytes;) at = (await this.readBlocks(file, at, VERIFY_STEP_BYTES)).end;
   }
 
   async close(): Promise<void> {

@@ -196,7 +196,7 @@ export class ValueWriter {
     const rows = new SeparatedBatch(settings, layout, tails);
     let [sliceRows, sliceBytes] = [0, 0];
     const packed = new Slabs();
-    for (const row = PackedBatch.from(batch, packed).cursor(); row.advance(); ) {
+    for (const row = PackedBatch.from(batch, packed).cursor(); row.advance();) {
       const { slab, at } = row;
       const key = borrowKeyAt(slab, at);
       // The range-mapped engine writes an older format version, which must not replace the value log's.

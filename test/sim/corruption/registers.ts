@@ -70,7 +70,7 @@ export class Registers {
   /** Writes until one write has been acknowledged. */
   async writeOne(): Promise<void> {
     const register = this.all[0]!;
-    for (const { acknowledged } = register; register.acknowledged === acknowledged; )
+    for (const { acknowledged } = register; register.acknowledged === acknowledged;)
       await settle(this.sim, this.write(register));
   }
 

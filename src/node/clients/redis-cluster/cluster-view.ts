@@ -143,7 +143,7 @@ async function* scanHashSlots(
     for (const slot of slotsInRange(table)) yield* scanSlot(inclusiveBound(''), slot, isWanted, run);
     return;
   }
-  for (let next = first; next <= last; ) {
+  for (let next = first; next <= last;) {
     const slot = slotOf(table, next);
     const end = Math.min(last, hashRangeOf(table, slot).last);
     yield* scanSlot(Buffer.from(String(next * POSITIONS_PER_HASH + 1)), slot, isWanted, run, end);
@@ -160,7 +160,7 @@ async function* scanSlot(
   last = HASH_SLOTS,
 ): AsyncGenerator<readonly Buffer[]> {
   const row = lookupCommand([SCAN])!;
-  for (let cursor = start; ; ) {
+  for (let cursor = start; ;) {
     const reply = await run(slot, row, [SCAN, cursor, COUNT, SCAN_BATCH_SIZE]);
     if (reply.kind === 'error') throw new CommandError(reply.text);
     const [next, found] = reply.kind === 'array' ? reply.items : [];

@@ -72,7 +72,7 @@ class MergedBatch<Row extends object, Item> {
     const { rows, range, reader } = this;
     const iterator = engine.iterate(range);
     try {
-      for (let bytes = 0; ; ) {
+      for (let bytes = 0; ;) {
         const step = await iterator.next(Math.min(STEP_ROWS, range.count + 1 - rows.length));
         if (step.length === 0) return;
         for (const [, value] of step) bytes += value.length;

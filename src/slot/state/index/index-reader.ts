@@ -91,7 +91,7 @@ export class SlotPostingReader implements PostingReader {
   ): Promise<void> {
     const { state } = this.slot;
     const range = { from: postingKey(state.stateId, from), to: postingKey(state.stateId, to) };
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       this.checkState();
       await readMerged(
         state,

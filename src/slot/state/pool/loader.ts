@@ -543,7 +543,7 @@ export class Loader implements InlinePageLoader {
   /** A read is charged for large strings as it is for pages. All other records are small. */
   private async loadRecords({ needs, progress }: Fault, names: readonly string[]): Promise<void> {
     const read = Number.isFinite(progress.readBytesMax) ? progress.restarts : undefined;
-    for (let at = 0, size = read ? FIRST_PAGE_BATCH_SIZE : LOAD_BATCH_SIZE; at < needs.length; ) {
+    for (let at = 0, size = read ? FIRST_PAGE_BATCH_SIZE : LOAD_BATCH_SIZE; at < needs.length;) {
       if (read) await this.takeTurn(read);
       if (read && !this.mayPin(read)) return;
       const loads = new Set<Promise<void>>();
@@ -577,7 +577,7 @@ export class Loader implements InlinePageLoader {
   /** Loads the pages, except those that another owner is already loading. Waits for those loads instead. */
   private async loadPages({ needs, removals }: Fault, restarts: Restarts): Promise<void> {
     const pages = needs.filter((need) => need.kind === 'page');
-    for (let from = 0, size = FIRST_PAGE_BATCH_SIZE; from < pages.length; ) {
+    for (let from = 0, size = FIRST_PAGE_BATCH_SIZE; from < pages.length;) {
       await this.takeTurn(restarts);
       if (!this.mayPin(restarts)) return;
       const otherLoads = new Set<Promise<number>>();

@@ -173,7 +173,7 @@ class SparseBytesEditor extends SparseBytesReader implements EditableSparseBytes
 
   write(offset: number, bytes: Buffer): void {
     const { pageBytes } = this;
-    for (let from = 0; from < bytes.length; ) {
+    for (let from = 0; from < bytes.length;) {
       const at = (offset + from) % pageBytes;
       const part = bytes.subarray(from, from + pageBytes - at);
       const number = Math.floor((offset + from) / pageBytes);
