@@ -1,6 +1,6 @@
 # A single image for nodes (`talus node`) and the placement manager (`talus pm`). Build it from the repository root:
 #
-#   docker build --file deploy/docker/Dockerfile --tag talus:0.3.0 .
+#   docker build --file deploy/docker/Dockerfile --tag talus:0.4.0 .
 
 FROM node:24-bookworm-slim AS build
 WORKDIR /build

@@ -8,7 +8,7 @@
 name: talus
 
 x-process: &process
-  image: talus:0.3.0
+  image: talus:0.4.0
   build:
     context: ../..
     dockerfile: deploy/docker/Dockerfile

@@ -22,8 +22,9 @@
  *   applied; the value log; exactly-once forwarding; size limits and eviction.
  * - Level 8: a more compact value log; search indexes in segments;
  *   corrections that change how an entry is applied or what nodes send to each other.
+ * - Level 9: the means of a t-digest stay finite.
  */
-export const FEATURE_LEVEL = 8;
+export const FEATURE_LEVEL = 9;
 
 /** From this level on, nodes forward Pub/Sub messages to each other. */
 export const PUBSUB_LEVEL = 2;
