@@ -16,7 +16,7 @@
  * ignored with a warning.
  */
 import { readFileSync } from 'node:fs';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { isMap, isScalar, LineCounter, parseDocument } from 'yaml';
 import { z } from 'zod';
 import {
@@ -176,9 +176,10 @@ export function addConfigOptions(command: Command, schema: z.ZodObject): Command
     // A boolean flag may omit its value. `loadConfig` validates the text later, together with the other
     // sources.
     const placeholder = info.type === 'boolean' ? '[true|false]' : `<${helpPlaceholder(key, info)}>`;
-    const flag = `--${name} ${placeholder}`;
-    if (info.type === 'array') command.option(flag, describe(info), collectListOption);
-    else command.option(flag, describe(info));
+    const option = new Option(`--${name} ${placeholder}`, describe(info));
+    // Commander would take `--no-leader-timeout-ms` for the negation of `--leader-timeout-ms`.
+    option.negate = false;
+    command.addOption(info.type === 'array' ? option.argParser(collectListOption) : option);
   }
   return command;
 }

@@ -41,7 +41,7 @@ import { waitForNpmExit } from './npm-parent.js';
 
 const port = z.int().min(1).max(65535);
 
-const startSchema = z.object({
+export const startSchema = z.object({
   nodes: z.int().min(1).max(64).default(3).describe('number of nodes'),
   slots: z
     .int()
