@@ -142,6 +142,8 @@ export const HGETEX_DELETION_LEVEL = 8;
 export const SIZED_SCANS_LEVEL = 8;
 /** Nodes and PMs below this level cannot read the fence of an unsafe recovery. */
 export const RECOVERY_FENCE_LEVEL = 8;
+/** From this level on, merging the centroids of a t-digest leaves no mean infinite or NaN. */
+export const FINITE_MEANS_LEVEL = 9;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

@@ -41,7 +41,9 @@ export class FakeSlot {
       this.faults++;
       throw new PageFault([{ kind: 'record', key }]);
     };
-    return new FakeTxn(this.records, this.nowMs, onAccess, new Map(this.internals));
+    const txn = new FakeTxn(this.records, this.nowMs, onAccess, new Map(this.internals));
+    txn.featureLevel = this.featureLevel;
+    return txn;
   }
 
   commit(txn: FakeTxn): void {

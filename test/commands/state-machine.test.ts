@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { PageFault, type Txn } from '../../src/slot/model/txn.js';
 import { InvariantError } from '../../src/util/assert.js';
@@ -45,6 +46,7 @@ function throwing(thrown: unknown): Txn {
     savepoint: fail,
   };
   return {
+    featureLevel: FEATURE_LEVEL,
     get: fail,
     shortText: fail,
     put: fail,

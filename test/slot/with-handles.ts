@@ -3,6 +3,7 @@
  * models that store unpaged records.
  */
 
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { KeyRecord, RowsKind } from '../../src/slot/model/txn.js';
 import type { BodyLimits, Generation } from '../../src/slot/model/value-body.js';
 import type {
@@ -34,6 +35,7 @@ import { editText, readText } from '../../src/slot/state/values/string-handles.j
 import type { ModuleKind } from '../../src/util/data-types.js';
 
 export abstract class WithHandles {
+  featureLevel = FEATURE_LEVEL;
   readonly recordsSizes = true;
   readonly limits: BodyLimits = {
     inlineEntriesMax: Number.POSITIVE_INFINITY,

@@ -114,9 +114,8 @@ const add = {
     requireKey(txn, args[1]!, KIND, NO_SUCH_KEY);
     const value = txn.editSparseBytes(args[1]!, KIND);
     const added = parseObservations(args).map((mean) => ({ mean, weight: 1 }));
-    value.save(
-      encodeTDigestHeader(checkOverflow(addCentroids(decodeTDigestHeader(value.head!), value, added))),
-    );
+    const head = addCentroids(decodeTDigestHeader(value.head!), value, added, txn.featureLevel);
+    value.save(encodeTDigestHeader(checkOverflow(head)));
     return OK;
   },
 } as const satisfies WriteCommand;
@@ -155,7 +154,7 @@ function parseMergeOptions(args: Args): MergeOptions {
 function readTDigest(view: View, key: Buffer): MergedTDigest {
   requireKey(view, key, KIND, NO_SUCH_KEY);
   const value = view.sparseBytes(key, KIND);
-  return merged(decodeTDigestHeader(value.head!), value);
+  return merged(decodeTDigestHeader(value.head!), value, view.featureLevel);
 }
 
 const merge = {
@@ -177,6 +176,7 @@ const merge = {
     const result = mergeTDigests(
       destination === undefined ? digests : [destination, ...digests],
       compression ?? destination?.head.compression ?? largest,
+      txn.featureLevel,
     );
     txn.delete(key);
     const value = txn.editSparseBytes(key, KIND);

@@ -28,7 +28,7 @@ export const tdigestType: ModuleType = {
   version: VERSION,
   *serialize(view, key) {
     const value = view.sparseBytes(key, 'TDIS-TYPE');
-    const { head, centroids } = merged(decodeTDigestHeader(value.head!), value);
+    const { head, centroids } = merged(decodeTDigestHeader(value.head!), value, view.featureLevel);
     for (const number of [head.compression, head.lowest, head.highest]) yield doubleElement(number);
     for (const count of [centroidCapacity(head.compression), head.merged, 0, head.merges])
       yield integerElement(count);

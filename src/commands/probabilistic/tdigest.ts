@@ -11,6 +11,7 @@
  *   | u32 merged count | u32 unmerged count
  * - each centroid: f64 mean | f64 weight
  */
+import { FINITE_MEANS_LEVEL } from '../../cluster/features.js';
 import type { EditableSparseBytes, SparseBytes } from '../../slot/model/txn.js';
 import { logarithm } from './logarithm.js';
 
@@ -102,24 +103,51 @@ export interface MergedTDigest {
   readonly centroids: readonly Centroid[];
 }
 
-export function merged(head: TDigestHeader, bytes: SparseBytes): MergedTDigest {
-  return mergeCentroids(head, readCentroids(head, bytes));
+export function merged(head: TDigestHeader, bytes: SparseBytes, featureLevel: number): MergedTDigest {
+  return mergeCentroids({ head, centroids: readCentroids(head, bytes) }, featureLevel);
 }
 
-export function mergeCentroids(head: TDigestHeader, centroids: readonly Centroid[]): MergedTDigest {
+function mergeCentroids({ head, centroids }: MergedTDigest, featureLevel: number): MergedTDigest {
   if (head.waiting === 0) return { head, centroids };
   const weight = head.mergedWeight + head.waitingWeight;
-  const sorted = [...centroids].sort((a, b) => a.mean - b.mean);
-  const result = weight <= 1 ? sorted : mergeNeighbors(sorted, weight, head.compression);
+  const areMeansFinite = featureLevel >= FINITE_MEANS_LEVEL;
+  // The order in which `sort` leaves NaN depends on the version of V8. Older data and dumps may contain such means.
+  const sortable = areMeansFinite ? centroids.map((centroid) => withFiniteMean(centroid, head)) : centroids;
+  const sorted = sortable.toSorted((a, b) => a.mean - b.mean);
+  const meanOf = areMeansFinite ? finiteMeanOf : incrementalMeanOf;
+  const result = weight <= 1 ? sorted : mergeNeighbors(sorted, weight, head.compression, meanOf);
   const counts = { merged: result.length, waiting: 0, mergedWeight: weight, waitingWeight: 0 };
   return { head: { ...head, ...counts, merges: head.merges + 1 }, centroids: result };
+}
+
+function withFiniteMean(centroid: Centroid, { lowest, highest }: TDigestHeader): Centroid {
+  if (Number.isFinite(centroid.mean)) return centroid;
+  const nearest = centroid.mean > 0 ? highest : lowest;
+  return { mean: Number.isFinite(nearest) ? nearest : 0, weight: centroid.weight };
+}
+
+/** The formula of Redis, which overflows if the means are far enough apart. */
+function incrementalMeanOf(low: Centroid, high: Centroid): number {
+  return low.mean + ((high.mean - low.mean) * high.weight) / (low.weight + high.weight);
+}
+
+function finiteMeanOf(low: Centroid, high: Centroid): number {
+  const mean = incrementalMeanOf(low, high);
+  if (Number.isFinite(mean)) return mean;
+  const share = high.weight / (low.weight + high.weight);
+  return Math.min(high.mean, Math.max(low.mean, low.mean * (1 - share) + high.mean * share));
 }
 
 /**
  * Merges adjacent centroids if their combined weight is a small enough fraction of the total. The limit
  * shrinks toward the tails.
  */
-function mergeNeighbors(sorted: readonly Centroid[], weight: number, compression: number): Centroid[] {
+function mergeNeighbors(
+  sorted: readonly Centroid[],
+  weight: number,
+  compression: number,
+  meanOf: (low: Centroid, high: Centroid) => number,
+): Centroid[] {
   const scale = compression / (2 * Math.PI * weight * logarithm(weight));
   const merged: Centroid[] = [];
   let last = sorted[0]!;
@@ -129,10 +157,7 @@ function mergeNeighbors(sorted: readonly Centroid[], weight: number, compression
     const [from, to] = [before / weight, (before + combinedWeight) / weight];
     const size = combinedWeight * scale;
     if (size <= from * (1 - from) && size <= to * (1 - to)) {
-      last = {
-        mean: last.mean + ((next.mean - last.mean) * next.weight) / combinedWeight,
-        weight: combinedWeight,
-      };
+      last = { mean: meanOf(last, next), weight: combinedWeight };
       continue;
     }
     before += last.weight;
@@ -148,6 +173,7 @@ export function addCentroids(
   head: TDigestHeader,
   bytes: EditableSparseBytes,
   added: readonly Centroid[],
+  featureLevel: number,
 ): TDigestHeader {
   const capacity = centroidCapacity(head.compression);
   let current = head;
@@ -162,7 +188,7 @@ export function addCentroids(
   for (const centroid of added) {
     if (current.merged + current.waiting >= capacity - 1) {
       flush();
-      const result = merged(current, bytes);
+      const result = merged(current, bytes, featureLevel);
       bytes.write(0, encodeCentroids(result.centroids));
       current = result.head;
     }
@@ -296,11 +322,15 @@ export function trimmedMeanOf({ head, centroids }: MergedTDigest, low: number, h
 }
 
 /** Combines several t-digests into a new one. */
-export function mergeTDigests(digests: readonly MergedTDigest[], compression: number): MergedTDigest {
+export function mergeTDigests(
+  digests: readonly MergedTDigest[],
+  compression: number,
+  featureLevel: number,
+): MergedTDigest {
   const capacity = centroidCapacity(compression);
   let result: MergedTDigest = { head: emptyTDigest(compression), centroids: [] };
   for (const { head, centroids } of digests) {
-    result = mergeCentroids(result.head, result.centroids);
+    result = mergeCentroids(result, featureLevel);
     for (let from = 0; from < centroids.length;) {
       const freeCapacity = Math.max(0, capacity - 1 - result.centroids.length);
       const batch = centroids.slice(from, from + freeCapacity);
@@ -311,7 +341,7 @@ export function mergeTDigests(digests: readonly MergedTDigest[], compression: nu
         head: { ...result.head, waiting, waitingWeight: weight },
         centroids: [...result.centroids, ...batch],
       };
-      if (from < centroids.length) result = mergeCentroids(result.head, result.centroids);
+      if (from < centroids.length) result = mergeCentroids(result, featureLevel);
     }
     const lowest = Math.min(result.head.lowest, head.lowest);
     result = {

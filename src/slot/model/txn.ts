@@ -131,6 +131,8 @@ export interface KeyAccess {
 }
 
 export interface View {
+  /** The feature level of the log entry that is being applied, or that of this build outside of an entry. */
+  readonly featureLevel: number;
   /** Returns the key's record, or undefined if the key does not exist or has expired. */
   get(key: Buffer): KeyRecord | undefined;
   /** Like `get`, but does not need the value of a string in memory. */

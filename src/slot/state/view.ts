@@ -12,6 +12,7 @@
  * observed as expired stays expired on every replica.
  */
 
+import { FEATURE_LEVEL } from '../../cluster/features.js';
 import type { ModuleKind } from '../../util/data-types.js';
 import { minOf } from '../../util/lists.js';
 import { fromKeyName, toKeyName } from '../model/key-encoding.js';
@@ -62,6 +63,7 @@ const LONG_READ_ENTRIES = 50_000;
 const EMPTY_PAGE: ScanIndexPage = { rows: [], next: undefined };
 
 export abstract class BaseView implements View, PageReader {
+  abstract readonly featureLevel: number;
   private lastKey: Buffer | undefined;
   private lastKeyName = '';
   /** Number of collection entries that this attempt reads. */
@@ -441,6 +443,10 @@ export class ReadView extends BaseView {
     private readonly lastStampMs: number,
   ) {
     super(state, nowMs, progress);
+  }
+
+  get featureLevel(): number {
+    return FEATURE_LEVEL;
   }
 
   get(key: Buffer): KeyRecord | undefined {

@@ -124,7 +124,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     private readonly generationCounter: GenerationCounter,
     /** Whether any client subscribes to keyspace events. */
     private readonly keyspaceEventsEnabled = false,
-    private readonly featureLevel = FEATURE_LEVEL,
+    readonly featureLevel = FEATURE_LEVEL,
   ) {
     super(state, nowMs, progress);
   }
