@@ -19,7 +19,7 @@
 
 import { tagOf } from '../../cluster/peer-messages.js';
 import type { Entry, Message } from '../../raft/message.js';
-import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, copyIfSmallSlice, FormatError } from '../../util/bytes.js';
 import { bool, list, struct, varint } from '../../util/layout.js';
 
 export interface GroupMessage {
@@ -218,19 +218,9 @@ function readAppend(reader: ByteReader, entriesCodec: EntriesCodec) {
   const previousTerm = reader.varint();
   const commit = reader.varint();
   const run = reader.bytes();
-  const entries = run.length === 0 ? [] : entriesCodec.decodeEntries(detachRun(run));
+  // Entries alias their run and outlive the message, which carries the runs of many groups.
+  const entries = run.length === 0 ? [] : entriesCodec.decodeEntries(copyIfSmallSlice(run));
   return { previousIndex, previousTerm, commit, entries };
-}
-
-/**
- * Returns the run in a buffer that its decoded entries can safely alias. Entries stay in memory long after
- * the message that carried them, and one message carries the runs of many groups. A run that fills less than
- * half of its allocation is therefore copied, which costs one copy per run instead of one allocation per
- * entry. An entry then retains at most twice the size of its run, or one 8 KiB slab of the Node.js buffer
- * pool.
- */
-function detachRun(run: Buffer): Buffer {
-  return run.length * 2 >= run.buffer.byteLength ? run : Buffer.from(run);
 }
 
 const FLOAT_BYTES = Buffer.alloc(8);
