@@ -80,8 +80,7 @@ class LeaderAssignment {
     private movesLeft: number,
   ) {
     for (const group of groups) {
-      const counts = this.byTable.get(group.tableId) ?? new Map<number, number>();
-      this.byTable.set(group.tableId, counts);
+      const counts = this.byTable.getOrInsertComputed(group.tableId, () => new Map<number, number>());
       for (const nodeId of group.targetNodeIds) {
         add(counts, nodeId, 0);
         add(this.overall, nodeId, 0);

@@ -23,10 +23,9 @@ const WAITS = { reply: 0.25, abandoned: 3 };
 const limiters = new WeakMap<Env, Map<number, ConcurrencyLimiter>>();
 
 function limiterOf({ env, tableId }: IndexHost): ConcurrencyLimiter {
-  const byTable = limiters.get(env) ?? new Map<number, ConcurrencyLimiter>();
-  if (!byTable.has(tableId))
-    limiters.set(env, byTable.set(tableId, new ConcurrencyLimiter(env, CONCURRENT_READS_MAX)));
-  return byTable.get(tableId)!;
+  return limiters
+    .getOrInsertComputed(env, () => new Map())
+    .getOrInsertComputed(tableId, () => new ConcurrencyLimiter(env, CONCURRENT_READS_MAX));
 }
 
 export type Search = (memory: Reservation, pause: Pause) => Promise<object>;

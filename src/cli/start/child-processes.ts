@@ -141,16 +141,16 @@ export interface Supervision {
 }
 
 export class ChildProcesses {
+  private readonly failed = Promise.withResolvers<Error>();
   /**
    * Resolves when the first child exits unexpectedly, with an error that contains the last line of its
    * stderr.
    */
-  readonly failure: Promise<Error>;
+  readonly failure = this.failed.promise;
   private readonly children = new Map<string, ChildProcess>();
   private readonly restartTimers = new Map<string, NodeJS.Timeout>();
   /** The children that have been asked to stop, with a promise that resolves when each has exited. */
   private readonly exits = new Map<string, Promise<void>>();
-  private fail!: (error: Error) => void;
   private report: ((name: string, exitDescription: string) => void) | undefined;
   private stopping = false;
 
@@ -166,9 +166,6 @@ export class ChildProcesses {
     this.flags = v8Flags(availableParallelism(), processCount, environment.NODE_OPTIONS ?? '', {
       ...limits,
       totalBytes: (limits.totalBytes * (supervision?.memoryPercent ?? 100)) / 100,
-    });
-    this.failure = new Promise((resolve) => {
-      this.fail = resolve;
     });
   }
 
@@ -202,7 +199,7 @@ export class ChildProcesses {
       const reason = lastLine.startsWith('{') ? '' : lastLine;
       const exitDescription = reason ? `${status} (${reason})` : status;
       if (this.exits.delete(name)) return supervision?.onExit(name, exitDescription, undefined);
-      this.fail(new Error(`${name}: ${reason || status}`));
+      this.failed.resolve(new Error(`${name}: ${reason || status}`));
       this.report?.(name, exitDescription);
       if (supervision === undefined) return;
       const delayMs = restartDelayMs(previousDelayMs, performance.now() - startedAtMs);

@@ -26,7 +26,7 @@ const TYPED_ARRAYS: ReadonlyMap<number, readonly [width: number, read: ReadNumbe
   [77, [2, (bytes, at) => BigInt(bytes.readInt16LE(at))]],
   [78, [4, (bytes, at) => BigInt(bytes.readInt32LE(at))]],
   [79, [8, (bytes, at) => bytes.readBigInt64LE(at)]],
-  [84, [2, (bytes, at) => shortestDouble(decodeFloat16(bytes.readUInt16LE(at)), FLOAT_TYPES.fp16)]],
+  [84, [2, (bytes, at) => shortestDouble(readFloat16(bytes, at, true), FLOAT_TYPES.fp16)]],
   [85, [4, (bytes, at) => shortestDouble(bytes.readFloatLE(at), FLOAT_TYPES.fp32)]],
   [86, [8, (bytes, at) => bytes.readDoubleLE(at)]],
   // bfloat16 (the upper half of a 32-bit float), which uses a nonstandard tag.
@@ -80,7 +80,7 @@ class CborReader {
       case 22:
         return null;
       case 25:
-        return requireFinite(decodeFloat16(this.take(2).readUInt16BE()));
+        return requireFinite(readFloat16(this.take(2), 0, false));
       case 26:
         return requireFinite(this.take(4).readFloatBE());
       case 27:
@@ -152,13 +152,8 @@ function requireFinite(value: number): number {
   return value;
 }
 
-/** Decodes an IEEE 754 half-precision float: 1 sign bit, 5 exponent bits and 10 fraction bits. */
-function decodeFloat16(bits: number): number {
-  const exponent = (bits >> 10) & 31;
-  const fraction = (bits & 1023) / 1024;
-  const sign = bits >> 15 === 1 ? -1 : 1;
-  if (exponent === 31) return fraction === 0 ? sign * Number.POSITIVE_INFINITY : Number.NaN;
-  return sign * (exponent === 0 ? fraction * 2 ** -14 : (1 + fraction) * 2 ** (exponent - 15));
+function readFloat16({ buffer, byteOffset }: Buffer, at: number, isLittleEndian: boolean): number {
+  return new DataView(buffer, byteOffset + at, 2).getFloat16(0, isLittleEndian);
 }
 
 function decodeBfloat16(bits: number): number {

@@ -51,8 +51,7 @@ export function outermostNodes(nodes: readonly Node[]): readonly Node[] {
   const distinct = nodes.filter((node) => {
     if (isSelected(node)) return false;
     const container = node.parent?.value as Container | undefined;
-    if (container !== undefined)
-      keysByContainer.set(container, (keysByContainer.get(container) ?? new Set()).add(node.at));
+    if (container !== undefined) keysByContainer.getOrInsertComputed(container, () => new Set()).add(node.at);
     return true;
   });
   return distinct.filter((node) => {

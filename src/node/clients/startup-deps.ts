@@ -26,10 +26,7 @@ import type { NodeServices } from './session-deps.js';
 export class StartupSessionDeps implements Required<SessionDeps> {
   readonly passwordVerifier = new PasswordVerifier();
   private openedNode: SessionDeps | undefined;
-  private onLoaded: () => void = () => {};
-  private readonly loaded = new Promise<void>((resolve) => {
-    this.onLoaded = resolve;
-  });
+  private readonly loaded = Promise.withResolvers<void>();
   private readonly storedTopology: TopologyView;
   private readonly storedUsers: Users;
 
@@ -57,11 +54,11 @@ export class StartupSessionDeps implements Required<SessionDeps> {
 
   set node(node: SessionDeps) {
     this.openedNode = node;
-    this.onLoaded();
+    this.loaded.resolve();
   }
 
   get loading(): Promise<void> | undefined {
-    return this.isLoading ? this.loaded : undefined;
+    return this.isLoading ? this.loaded.promise : undefined;
   }
 
   get isLoading(): boolean {

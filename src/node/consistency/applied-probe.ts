@@ -15,8 +15,7 @@ export class AppliedProbe {
   poll(slot: NodeSlot): boolean {
     const { groupId, memberId: self } = slot.descriptor;
     const { lastIndex: index, term, configuration } = slot.status;
-    const applied = this.applied.get(slot) ?? new Map<MemberId, number>();
-    this.applied.set(slot, applied);
+    const applied = this.applied.getOrInsertComputed(slot, () => new Map<MemberId, number>());
     const lagging = configuration.voters.filter((member) => member !== self && applied.get(member) !== index);
     if (lagging.length === 0) return true;
     slot.raft.announceCommit();

@@ -14,7 +14,7 @@ export class Round {
   readonly results = new Map<MemberId, DigestReply>();
   /** Resolves when enough replies have arrived, or when the round times out. */
   readonly ended: Promise<void>;
-  private resolve!: () => void;
+  private readonly resolve: () => void;
   private readonly timer: Timer;
 
   /**
@@ -28,9 +28,7 @@ export class Round {
     private readonly voters: readonly MemberId[],
     private readonly awaited: readonly MemberId[],
   ) {
-    this.ended = new Promise((resolve) => {
-      this.resolve = resolve;
-    });
+    ({ promise: this.ended, resolve: this.resolve } = Promise.withResolvers<void>());
     this.timer = env.after(timeoutMs, this.resolve);
   }
 

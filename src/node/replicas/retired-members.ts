@@ -13,8 +13,8 @@ export class RetiredMembers {
   }
 
   add({ groupId, memberId }: ReplicaDescriptor): void {
-    const members = this.byGroup.get(groupId) ?? new Set();
-    this.byGroup.set(groupId, members.add(memberId));
+    const members = this.byGroup.getOrInsertComputed(groupId, () => new Set());
+    members.add(memberId);
   }
 
   has(groupId: number, memberId: MemberId): boolean {

@@ -34,8 +34,8 @@ export class WakeQueue {
   }
 
   private enqueue(slot: NodeSlot, nodeId: number, event: PeerEvent): void {
-    const events = this.queue.get(slot) ?? new Map<number, PeerEvent>();
-    this.queue.set(slot, events.set(nodeId, event));
+    const events = this.queue.getOrInsertComputed(slot, () => new Map<number, PeerEvent>());
+    events.set(nodeId, event);
   }
 
   private schedule(): void {

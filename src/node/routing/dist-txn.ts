@@ -55,8 +55,7 @@ export interface GroupKey {
 type MutableLocks = Map<number, Map<string, LockMode>>;
 
 function addKey(locks: MutableLocks, groupId: number, key: Buffer, mode: LockMode): void {
-  const groupLock = locks.get(groupId) ?? new Map<string, LockMode>();
-  locks.set(groupId, groupLock);
+  const groupLock = locks.getOrInsertComputed(groupId, () => new Map<string, LockMode>());
   const name = toKeyName(key);
   if (groupLock.get(name) !== 'exclusive') groupLock.set(name, mode);
 }

@@ -29,9 +29,8 @@ export class DroppedReplies {
   ) {}
 
   add(to: NodeId, requestId: number): void {
-    const dropped = this.byPeer.get(to) ?? new Queue();
+    const dropped = this.byPeer.getOrInsertComputed(to, () => new Queue());
     dropped.push({ requestId, untilMs: this.env.monotonicMs() + this.timeoutMs + EXTENSION_MS_MAX });
-    this.byPeer.set(to, dropped);
     this.scheduleRetry();
   }
 

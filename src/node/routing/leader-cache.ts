@@ -114,9 +114,8 @@ export class LeaderCache {
    * rotation.
    */
   whenKnown(groupId: number, wake: () => void): void {
-    const waiting = this.waiting.get(groupId) ?? new Set();
+    const waiting = this.waiting.getOrInsertComputed(groupId, () => new Set());
     waiting.add(wake);
-    this.waiting.set(groupId, waiting);
     // Query immediately, but at most once per `QUERY_INTERVAL_MS`. A member that keeps reporting a dead
     // leader must not cause a busy loop.
     this.scheduleQueries(Math.max(0, this.lastQueryMs + QUERY_INTERVAL_MS - this.env.monotonicMs()));

@@ -98,8 +98,7 @@ function addDelta(
   times: Map<string, CommandTimes>,
   command: ReturnType<CommandDeltaReader['take']>['commands'][number],
 ): void {
-  const totals = times.get(command.name) ?? new CommandTimes();
-  times.set(command.name, totals);
+  const totals = times.getOrInsertComputed(command.name, () => new CommandTimes());
   totals.calls += command.calls;
   totals.failed += command.failed;
   totals.micros += command.micros;

@@ -25,8 +25,7 @@ export function createSystemStats(): SystemStats {
       return { allocatedBytes: heapUsed + external, activeBytes: heapTotal + external };
     },
     loop: () => ({
-      // Node.js counts event loop iterations only since versions 20.18 and 22.8.
-      iterations: performance.nodeTiming.uvMetricsInfo?.loopCount ?? 0,
+      iterations: performance.nodeTiming.uvMetricsInfo.loopCount,
       busyMs: performance.eventLoopUtilization().active,
     }),
     cpu: () => process.cpuUsage(),

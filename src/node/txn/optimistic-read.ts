@@ -154,8 +154,7 @@ export class OptimisticRead {
     const [readVersion, ...rows] = await this.sendRead(groupId, { kind: 'readKeys', keys });
     if (readVersion?.kind !== 'bulk') throw new ReadAborted('changed');
     const seen = { readVersion: readVersion.bytes.toString('latin1'), keys };
-    const groupReads = this.readSet.get(groupId) ?? [];
-    this.readSet.set(groupId, groupReads);
+    const groupReads = this.readSet.getOrInsertComputed(groupId, () => []);
     groupReads.push(seen);
     this.readsInFlight--;
     if (isOnlyRead && readNumber === this.readsStarted) this.lastSoloRead = seen;

@@ -300,8 +300,8 @@ export class NodeRegistry {
     }
     for (const groupId of after.keys()) {
       if (before.has(groupId)) continue;
-      const nodes = this.holders.get(groupId) ?? new Set();
-      this.holders.set(groupId, nodes.add(nodeId));
+      const nodes = this.holders.getOrInsertComputed(groupId, () => new Set());
+      nodes.add(nodeId);
     }
   }
 

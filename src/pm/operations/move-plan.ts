@@ -271,8 +271,7 @@ class MovePlanner {
     addReplica(draft, to);
     this.restoreOrder(from);
     this.restoreOrder(to);
-    const origins = this.origins.get(draft) ?? new Map<DraftNode, DraftNode>();
-    this.origins.set(draft, origins);
+    const origins = this.origins.getOrInsertComputed(draft, () => new Map<DraftNode, DraftNode>());
     const origin = origins.get(from) ?? from;
     origins.delete(from);
     if (origin !== to) origins.set(to, origin);

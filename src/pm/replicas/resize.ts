@@ -149,8 +149,7 @@ function possibleSwaps(drafts: readonly DraftSet[]): ReadonlyMap<Candidate, Read
   for (const draft of drafts) {
     const { members, eligible } = draft;
     for (const out of eligible.filter((candidate) => members.includes(candidate))) {
-      const swapsByTarget = found.get(out) ?? new Map<Candidate, Swap>();
-      found.set(out, swapsByTarget);
+      const swapsByTarget = found.getOrInsertComputed(out, () => new Map<Candidate, Swap>());
       const others = members.filter((member) => member !== out);
       for (const into of eligible) {
         if (members.includes(into) || swapsByTarget.has(into)) continue;

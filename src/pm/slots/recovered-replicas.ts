@@ -31,8 +31,7 @@ export function chooseReplicas(topology: Topology, ranges: RangesByNode): Readon
   const progress = ({ isMergedAway, appliedIndex }: ReplicaRange): number =>
     isMergedAway ? Number.MAX_SAFE_INTEGER : appliedIndex;
   for (const replica of usableReplicas(topology, ranges).sort((a, b) => progress(b) - progress(a))) {
-    const replicas = byTable.get(replica.tableId) ?? new Map<number, ChosenReplica>();
-    byTable.set(replica.tableId, replicas);
+    const replicas = byTable.getOrInsertComputed(replica.tableId, () => new Map<number, ChosenReplica>());
     const ahead = replicas.get(replica.groupId);
     if (ahead === undefined) replicas.set(replica.groupId, replica);
     // A replica that has applied less may still have a longer log, and therefore a pending change.

@@ -66,8 +66,10 @@ export class ConsistencyClient {
 
   /** Continues a consistency check on the node at `address`. Rejects with a `ServiceError`. */
   async continuePass(address: string, request: PassRequest): Promise<Pass> {
-    const client = this.clients.get(address) ?? new GrpcClient(this.service, address, this.security);
-    this.clients.set(address, client);
+    const client = this.clients.getOrInsertComputed(
+      address,
+      () => new GrpcClient(this.service, address, this.security),
+    );
     const deadlineMs = this.env.wallMs() + CALL_MS_MAX;
     return (await client.unary<{ readonly pass: Pass }>('ContinuePass', request, deadlineMs)).pass;
   }

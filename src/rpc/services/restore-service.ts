@@ -90,9 +90,10 @@ export class RestoreClient extends PmClient implements RestoreApi {
   async load({ name, host, peerPort }: NodeInfo, request: LoadSlotRequest): Promise<LoadSlotResponse> {
     const { env, security } = this.connection;
     const address = hostPort(host, peerPort);
-    const client =
-      this.nodes.get(address) ?? new GrpcClient(this.nodeService, address, security, LOAD_CHANNEL_OPTIONS);
-    this.nodes.set(address, client);
+    const client = this.nodes.getOrInsertComputed(
+      address,
+      () => new GrpcClient(this.nodeService, address, security, LOAD_CHANNEL_OPTIONS),
+    );
     try {
       return await client.unary('LoadSlot', request, env.wallMs() + LOAD_TIMEOUT_MS);
     } catch (error) {

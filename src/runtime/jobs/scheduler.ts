@@ -78,8 +78,10 @@ export class JobScheduler {
 
   /** Registers a job. The caller must either `run` or `end` it. */
   open(spec: JobSpec): Job {
-    const queue = this.queues.get(spec.kind) ?? new JobQueue(this.clock, (job) => this.shareFor(job));
-    this.queues.set(spec.kind, queue);
+    const queue = this.queues.getOrInsertComputed(
+      spec.kind,
+      () => new JobQueue(this.clock, (job) => this.shareFor(job)),
+    );
     const openedMs = this.clock.monotonicMs();
     const job = new Job(spec, queue, () => this.clock.monotonicMs() - openedMs);
     queue.jobs.add(job);

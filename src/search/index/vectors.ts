@@ -58,18 +58,12 @@ export function decodeVectors(type: ElementType, bytes: string): Vector {
     case 'UINT8':
       return new Uint8Array(buffer, 0, count);
     case 'FLOAT16':
-      return Float32Array.from(new Uint16Array(buffer, 0, count), halfToNumber);
+      return new Float32Array(new Float16Array(buffer, 0, count));
     case 'BFLOAT16':
       return new Float32Array(
         Uint32Array.from(new Uint16Array(buffer, 0, count), (bits) => bits << 16).buffer,
       );
   }
-}
-
-function halfToNumber(bits: number): number {
-  const [sign, exponent, fraction] = [bits & 0x8000 ? -1 : 1, (bits >>> 10) & 0x1f, (bits & 0x3ff) / 1024];
-  if (exponent === 0x1f) return fraction === 0 ? sign * Number.POSITIVE_INFINITY : Number.NaN;
-  return exponent === 0 ? sign * fraction * 2 ** -14 : sign * (1 + fraction) * 2 ** (exponent - 15);
 }
 
 /**

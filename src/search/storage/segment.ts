@@ -112,9 +112,9 @@ export class Segment {
     const run = this.runs[at]!;
     let mask: Mask = { hidden: undefined, words: 0 };
     for (const patch of this.runs.slice(at + 1)) {
-      const byRun = masks.get(patch) ?? new WeakMap<Run, Map<Unit, Mask>>();
-      const byUnit = byRun.get(run) ?? new Map<Unit, Mask>();
-      masks.set(patch, byRun.set(run, byUnit));
+      const byUnit = masks
+        .getOrInsertComputed(patch, () => new WeakMap())
+        .getOrInsertComputed(run, () => new Map());
       mask = byUnit.get(unit) ?? (await this.extendMask(task, mask, run, patch, unit));
       byUnit.set(unit, mask);
     }

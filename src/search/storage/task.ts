@@ -170,7 +170,7 @@ export class Task {
   private keep(run: Run, number: number, bytes: Buffer): Buffer {
     this.credit -= BLOCK_WORK;
     this.cache?.add(run.cached, number, bytes);
-    this.recent.set(run, (this.recent.get(run) ?? new Map()).set(number, bytes));
+    this.recent.getOrInsertComputed(run, () => new Map()).set(number, bytes);
     this.recentCount++;
     return bytes;
   }

@@ -146,16 +146,14 @@ class Installation {
   isRecordWritten = false;
   private ended = false;
   private isSwitching = false;
-  private resolve: (outcome: InstallOutcome) => void = () => {};
+  private readonly resolve: (outcome: InstallOutcome) => void;
 
   constructor(
     private readonly snapshot: ReceivedSnapshot,
     private readonly engine: Engine,
     private readonly deps: InstallerDeps,
   ) {
-    this.done = new Promise((resolve) => {
-      this.resolve = resolve;
-    });
+    ({ promise: this.done, resolve: this.resolve } = Promise.withResolvers<InstallOutcome>());
   }
 
   advance(records: BinlogRecord[], afterSave: (() => void)[]): void {

@@ -79,7 +79,7 @@ export class SnapshotReceiver {
   private work: Promise<void> = Promise.resolve();
   private timeoutTimer: Timer | undefined;
   private closeBatch: () => void = () => {};
-  private finish: (installed: boolean) => void = () => {};
+  private readonly installed = Promise.withResolvers<boolean>();
 
   constructor(private readonly deps: SnapshotReceiverDeps) {
     this.lastProgressMs = deps.env.monotonicMs();
@@ -101,12 +101,9 @@ export class SnapshotReceiver {
    * After a failed transfer, the checkpointer garbage collects the state.
    */
   async run(): Promise<boolean> {
-    const finished = new Promise<boolean>((resolve) => {
-      this.finish = resolve;
-    });
     this.scheduleTimeoutCheck();
     this.enqueue(() => this.reserve());
-    const installed = await finished.finally(() => this.timeoutTimer?.cancel());
+    const installed = await this.installed.promise.finally(() => this.timeoutTimer?.cancel());
     // Wait for any write in flight, so that it cannot complete after the state has been garbage collected.
     await this.work;
     if (!this.isDeferredToRestart) this.deps.checkpointer.releaseState(this.stateId);
@@ -125,7 +122,7 @@ export class SnapshotReceiver {
     if (this.reason !== '' || this.installing) return;
     this.reason = reason;
     this.deps.sendAck({ kind: 'rejected', transferId: this.transferId, reason });
-    this.finish(false);
+    this.installed.resolve(false);
   }
 
   private onChunk(sequence: number, bytes: Buffer): void {
@@ -217,7 +214,7 @@ export class SnapshotReceiver {
         this.isDeferredToRestart ? 'installation deferred until the next startup' : 'no longer needed',
       );
     this.deps.sendAck({ kind: 'installed', transferId: this.transferId });
-    this.finish(true);
+    this.installed.resolve(true);
   }
 
   private acknowledge(): void {
@@ -236,7 +233,7 @@ export class SnapshotReceiver {
       }
     });
     // `run` awaits `work` and rethrows the error.
-    this.work.catch(() => this.finish(false));
+    this.work.catch(() => this.installed.resolve(false));
   }
 
   private scheduleTimeoutCheck(): void {

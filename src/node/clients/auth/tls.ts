@@ -57,9 +57,10 @@ const fingerprints = new WeakMap<ServerCertificate, string>();
 
 /** Returns the SHA-256 fingerprint of the first certificate in the chain. */
 export function fingerprintOf(certificate: ServerCertificate): string {
-  const fingerprint = fingerprints.get(certificate) ?? new X509Certificate(certificate.cert).fingerprint256;
-  fingerprints.set(certificate, fingerprint);
-  return fingerprint;
+  return fingerprints.getOrInsertComputed(
+    certificate,
+    () => new X509Certificate(certificate.cert).fingerprint256,
+  );
 }
 
 function readCertificate(certFile: string, keyFile: string): ServerCertificate {
