@@ -21,14 +21,13 @@
  */
 
 import { closeSync, constants, openSync, read, readSync, writeSync, writev } from 'node:fs';
-import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readdir, rename, statfs, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { JobScheduler } from '../runtime/jobs/scheduler.js';
 import { toSmi } from '../util/bytes.js';
 import { syncDirectory } from '../util/sync-directory.js';
 import { isDiskFull, SyncFailed } from './disk-full.js';
 import type { AppendFile, Files } from './files.js';
-import { createFreeSpaceProbe } from './free-bytes.js';
 import { PacedDeletion } from './paced-deletion.js';
 
 export interface NodeFilesOptions {
@@ -55,7 +54,7 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
   const resolvePath = (path: string): string => join(root, path);
   const sync = options.sync ?? (process.platform === 'linux' ? 'onWrite' : 'onCall');
   const zerosAheadBytes = options.zerosAheadBytes ?? ZEROS_AHEAD_BYTES;
-  const freeBytes = createFreeSpaceProbe(root);
+  const freeBytes = (): Promise<number> => freeBytesIn(root);
   const deletion = options.jobs && new PacedDeletion(options.jobs, freeBytes);
   const openToAppend = async (path: string, flags: number): Promise<AppendFile> => {
     const syncFlag = sync === 'onWrite' ? constants.O_DSYNC : 0;
@@ -90,6 +89,15 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
       wrapSyncError(resolvePath(directory), syncDirectory(resolvePath(directory))),
     freeBytes,
   };
+}
+
+/**
+ * Returns the bytes available to this process on the file system that contains `path`. Free blocks are counted in
+ * units of the fragment size, which network and FUSE file systems may set far below the preferred block size.
+ */
+export async function freeBytesIn(path: string): Promise<number> {
+  const { bavail, frsize } = await statfs(path);
+  return bavail * frsize;
 }
 
 function readRangeNow(path: string, offset: number, length: number): Buffer {

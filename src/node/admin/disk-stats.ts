@@ -3,7 +3,6 @@
  * which are refreshed in the background.
  */
 import { statfs } from 'node:fs/promises';
-import { createFreeSpaceProbe } from '../../storage/free-bytes.js';
 
 export interface DiskStats {
   /** Both values are 0 until the first refresh completes. */
@@ -14,14 +13,11 @@ export interface DiskStats {
 const REFRESH_INTERVAL_MS = 10_000;
 
 export function diskStats(root: string, monotonicMs: () => number): () => DiskStats {
-  const freeBytes = createFreeSpaceProbe(root);
   let cached: DiskStats = { diskFreeBytes: 0, diskBytes: 0 };
   let refreshedAtMs = Number.NEGATIVE_INFINITY;
   const refresh = async (): Promise<void> => {
-    const [free, { bavail, blocks, bsize }] = await Promise.all([freeBytes(), statfs(root)]);
-    // Derive the block size from the free bytes and free blocks, because `statfs` may report a different
-    // block size.
-    cached = { diskFreeBytes: free, diskBytes: Math.round((bavail === 0 ? bsize : free / bavail) * blocks) };
+    const { bavail, blocks, frsize } = await statfs(root);
+    cached = { diskFreeBytes: bavail * frsize, diskBytes: blocks * frsize };
   };
   return () => {
     if (monotonicMs() - refreshedAtMs >= REFRESH_INTERVAL_MS) {

@@ -8,7 +8,7 @@
 import { rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull } from '../disk-full.js';
-import { createFreeSpaceProbe } from '../free-bytes.js';
+import { freeBytesIn } from '../node-files.js';
 import { fileSize, filterTableFiles, listFileNames } from './level-check.js';
 import { currentManifestName, readManifest } from './level-manifest.js';
 
@@ -62,7 +62,6 @@ export function tableOptionsFor(
 }
 
 export class LevelFiles {
-  readonly freeBytes: () => Promise<number>;
   /** The name of the current MANIFEST. */
   manifest = '';
   private manifestBytesMax = Number.POSITIVE_INFINITY;
@@ -70,8 +69,10 @@ export class LevelFiles {
   constructor(
     private readonly path: string,
     private readonly bytesMax: number,
-  ) {
-    this.freeBytes = createFreeSpaceProbe(path);
+  ) {}
+
+  freeBytes(): Promise<number> {
+    return freeBytesIn(this.path);
   }
 
   /** Updates the limits and deletes an oversized old LOG. Must be called each time the database is opened. */
