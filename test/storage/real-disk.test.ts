@@ -89,7 +89,8 @@ for (const [sync, unsynced] of [
       }
       await appendNext();
       await binlog.close();
-      const { replicas, corruption } = await open(nodeFiles(directory, { sync }));
+      const { binlog: reopened, replicas, corruption } = await open(nodeFiles(directory, { sync }));
+      await reopened.close();
       assert.deepEqual(corruption, []);
       assert.equal(replicas.get(1)!.entries.length, index);
       assert.ok(replicas.get(1)!.entries.every(({ data }) => data.toString() === text));
