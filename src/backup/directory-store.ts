@@ -2,7 +2,7 @@
  * A backup store in a directory, which may be on a network file system. Backups contain user data, so only
  * the owner can read the files.
  */
-import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../util/sync-directory.js';
 import type { BackupStore, ByteRange } from './store.js';
@@ -18,7 +18,7 @@ export class DirectoryStore implements BackupStore {
     const temporaryPath = `${path}.${process.pid}.tmp`;
     try {
       await createDirectory(dirname(path));
-      await writeAndSync(temporaryPath, bytes);
+      await writeFile(temporaryPath, bytes, { mode: OWNER_ONLY, flush: true });
       await rename(temporaryPath, path);
       await syncDirectory(dirname(path));
     } catch (error) {
@@ -53,21 +53,9 @@ async function createDirectory(path: string): Promise<void> {
 }
 
 async function readRange(path: string, { at, bytes }: ByteRange): Promise<Buffer> {
-  const file = await open(path, 'r');
-  const { buffer, bytesRead } = await file
-    .read(Buffer.allocUnsafe(bytes), 0, bytes, at)
-    .finally(() => file.close());
+  await using file = await open(path, 'r');
+  const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(bytes), 0, bytes, at);
   return buffer.subarray(0, bytesRead);
-}
-
-async function writeAndSync(path: string, bytes: Buffer): Promise<void> {
-  const file = await open(path, 'w', OWNER_ONLY);
-  try {
-    await file.writeFile(bytes);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
 }
 
 function describeError({ code, message }: NodeJS.ErrnoException): string {

@@ -3,10 +3,11 @@
  * both update them.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { open, readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { MEMBER_NAME } from '../rpc/security/credentials.js';
 import { decodeText } from '../runtime/config-parsing.js';
+import { syncDirectory } from '../util/sync-directory.js';
 import { type CertificateAndKey, issueCertificate, splitCertificates } from './certificate-authority.js';
 
 export interface CertificateFiles {
@@ -77,8 +78,7 @@ export async function reissueCertificate(
 export async function replaceFile(path: string, text: string): Promise<void> {
   await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });
   await rename(`${path}.new`, path);
-  const directory = await open(dirname(path), 'r');
-  await directory.sync().finally(() => directory.close());
+  await syncDirectory(dirname(path));
 }
 
 /** Runs asynchronous tasks one at a time, in order. */

@@ -9,6 +9,8 @@
  *   appended.
  * - Creating, renaming or removing a file is durable only after a later `syncDirectory` of its directory has
  *   resolved.
+ * - Callers must close each file that they open, even after a failure (`util/closing.ts`). `close` releases the file
+ *   even if it rejects.
  * - Callers must not overlap operations on the same file.
  * - A failed `append` or `sync` is fatal. The caller stops the process, because the contents of the disk are
  *   then unknown ("fsyncgate").

@@ -25,6 +25,7 @@ import { type FileHandle, mkdir, open, readdir, rename, statfs, unlink } from 'n
 import { basename, dirname, join } from 'node:path';
 import type { JobScheduler } from '../runtime/jobs/scheduler.js';
 import { toSmi } from '../util/bytes.js';
+import { closeInOrder, closeQuietly, firstError } from '../util/closing.js';
 import { syncDirectory } from '../util/sync-directory.js';
 import { isDiskFull, SyncFailed } from './disk-full.js';
 import type { AppendFile, Files } from './files.js';
@@ -58,8 +59,13 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
   const deletion = options.jobs && new PacedDeletion(options.jobs, freeBytes);
   const openToAppend = async (path: string, flags: number): Promise<AppendFile> => {
     const syncFlag = sync === 'onWrite' ? constants.O_DSYNC : 0;
-    const handle = await open(resolvePath(path), constants.O_WRONLY | syncFlag | flags);
+    await using onFailure = new AsyncDisposableStack();
+    const handle = onFailure.adopt(
+      await open(resolvePath(path), constants.O_WRONLY | syncFlag | flags),
+      closeQuietly,
+    );
     const { size } = await handle.stat();
+    onFailure.move();
     const openBuffered = sync === 'onWrite' ? () => open(resolvePath(path), constants.O_WRONLY) : undefined;
     return new NodeAppendFile(handle, path, toSmi(size), openBuffered, zerosAheadBytes);
   };
@@ -123,7 +129,7 @@ class NodeAppendFile implements AppendFile {
    */
   private zerosAheadBytes: number;
   /** A descriptor without O_DSYNC, for appends that need not be durable immediately. Opened on first use. */
-  private bufferedHandle: FileHandle | undefined;
+  private bufferedHandle: Promise<FileHandle> | undefined;
 
   constructor(
     private readonly handle: FileHandle,
@@ -189,16 +195,25 @@ class NodeAppendFile implements AppendFile {
     this.dirty = true;
   }
 
-  async close(): Promise<void> {
-    await this.preallocation;
-    if (this.writtenBytes > this.length) await this.handle.truncate(this.length);
-    await this.bufferedHandle?.close();
-    await this.handle.close();
+  close(): Promise<void> {
+    // A later append would open a descriptor that nothing closes.
+    this.fatalError ??= new Error(`${this.path} is closed`);
+    return closeInOrder([
+      async () => {
+        await this.preallocation;
+        if (this.writtenBytes > this.length) await this.handle.truncate(this.length);
+      },
+      async () => (await this.bufferedHandle?.catch(() => undefined))?.close(),
+      () => this.handle.close(),
+    ]);
   }
 
-  private async getBufferedHandle(): Promise<FileHandle> {
+  private getBufferedHandle(): Promise<FileHandle> | FileHandle {
     if (this.openBuffered === undefined) return this.handle;
-    this.bufferedHandle ??= await this.openBuffered();
+    this.bufferedHandle ??= this.openBuffered().catch((error) => {
+      this.bufferedHandle = undefined;
+      throw error;
+    });
     return this.bufferedHandle;
   }
 
@@ -278,14 +293,10 @@ export async function readRange(
   length: number,
   allocate: (lengthBytes: number) => Buffer = Buffer.allocUnsafe,
 ): Promise<Buffer> {
-  const handle = await open(path, 'r');
-  try {
-    const { size } = await handle.stat();
-    const availableBytes = Math.max(0, Math.min(length, size - offset));
-    return await readFully(handle, offset, allocate(availableBytes).subarray(0, availableBytes));
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path, 'r');
+  const { size } = await handle.stat();
+  const availableBytes = Math.max(0, Math.min(length, size - offset));
+  return await readFully(handle, offset, allocate(availableBytes).subarray(0, availableBytes));
 }
 
 /**
@@ -311,16 +322,15 @@ const TEMP_FILE_PATTERN = /^\..+\.tmp$/;
 
 async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
   const temporary = join(dirname(path), `.${basename(path)}.tmp`);
-  const handle = await open(temporary, 'w');
   try {
+    await using handle = await open(temporary, 'w');
     await handle.writeFile(bytes);
     await wrapSyncError(path, handle.sync());
-  } catch (error) {
+  } catch (thrown) {
+    const error = firstError(thrown);
     // Remove the partial file so that it does not take up space on a full disk.
-    if (isDiskFull(error)) await unlink(temporary);
+    if (isDiskFull(error)) await undefinedIfMissing(unlink(temporary));
     throw error;
-  } finally {
-    await handle.close();
   }
   await rename(temporary, path);
   await wrapSyncError(path, syncDirectory(dirname(path)));

@@ -8,6 +8,7 @@
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import type { Job } from '../runtime/jobs/job.js';
 import type { JobScheduler } from '../runtime/jobs/scheduler.js';
+import { closeQuietly } from '../util/closing.js';
 
 const STEP_BYTES = 1024 * 1024;
 /** Smaller files are freed at once. */
@@ -29,18 +30,16 @@ export class PacedDeletion {
 
   /** Resolves when the name is gone. The caller must have closed the file. */
   async remove(path: string): Promise<void> {
+    await using stack = new AsyncDisposableStack();
     // A file that cannot be opened for writing may still be deletable.
-    const handle = await open(path, 'r+').catch(() => undefined);
-    let pacedBytes = 0;
-    try {
-      await unlink(path);
-      if (handle !== undefined) pacedBytes = await this.bytesToPace(handle);
-    } finally {
-      if (pacedBytes === 0) await handle?.close();
-    }
+    const handle = stack.adopt(await open(path, 'r+').catch(() => undefined), closeQuietly);
+    await unlink(path);
+    if (handle === undefined) return;
+    const pacedBytes = await this.bytesToPace(handle);
     if (pacedBytes === 0) return;
+    stack.move();
     this.backlogBytes += pacedBytes;
-    this.idle = this.idle.then(() => this.shrink(handle!, pacedBytes));
+    this.idle = this.idle.then(() => this.shrink(handle, pacedBytes));
   }
 
   /** Returns the size of an unlinked file, or 0 if it must not be truncated in the background. */

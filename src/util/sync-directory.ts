@@ -1,5 +1,6 @@
 /** Calls fsync on a directory, which makes the creation, renaming and deletion of its files durable. */
 import { open } from 'node:fs/promises';
+import { firstError } from './closing.js';
 
 /**
  * The errors that network shares and some other file systems return when they cannot sync a directory. Redis
@@ -9,9 +10,10 @@ const UNSUPPORTED_SYNC_CODES = ['EBADF', 'EINVAL', 'EISDIR'];
 
 export async function syncDirectory(path: string): Promise<void> {
   try {
-    const directory = await open(path, 'r');
-    await directory.sync().finally(() => directory.close());
-  } catch (error) {
-    if (!UNSUPPORTED_SYNC_CODES.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    await using directory = await open(path, 'r');
+    await directory.sync();
+  } catch (thrown) {
+    const error = firstError(thrown) as NodeJS.ErrnoException;
+    if (!UNSUPPORTED_SYNC_CODES.includes(error.code ?? '')) throw error;
   }
 }

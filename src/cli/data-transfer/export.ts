@@ -6,6 +6,7 @@ import type { Command } from 'commander';
 import { expandPath } from '../../runtime/config-parsing.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
+import { closeQuietly } from '../../util/closing.js';
 import { plural } from '../../util/plural.js';
 import { syncDirectory } from '../../util/sync-directory.js';
 import { ProgressLine } from '../common/progress-line.js';
@@ -79,8 +80,8 @@ async function writeRdbFile(
   const env = systemEnv(silentLog);
   const progressLine = new ProgressLine(env);
   const temporaryPath = `${path}.${process.pid}.tmp`;
-  const spool = new Spool(`${temporaryPath}.value`);
-  const file = await open(temporaryPath, 'wx');
+  await using spool = new Spool(`${temporaryPath}.value`);
+  await using file = await open(temporaryPath, 'wx');
   let keys = 0;
   const onKeyExported = (): void => {
     keys += 1;
@@ -90,17 +91,17 @@ async function writeRdbFile(
   try {
     for await (const bytes of exportRdb({ runner, env, spool, onKeyExported })) await file.writeFile(bytes);
     await file.sync();
+    // A network file system may report a failed write only when the file is closed.
     await file.close();
     await rename(temporaryPath, path);
     await syncDirectory(dirname(path));
   } catch (error) {
-    await file.close().catch(() => {});
+    await closeQuietly(file);
     await rm(temporaryPath, { force: true });
     throw error;
   } finally {
     cancelRemoval();
     progressLine.clear();
-    await spool.close();
   }
   return keys;
 }

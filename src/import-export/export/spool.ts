@@ -5,10 +5,11 @@
  * The file is unlinked as soon as it is opened, so nothing is left behind even if the process crashes.
  */
 import { type FileHandle, open, unlink } from 'node:fs/promises';
+import { closeQuietly } from '../../util/closing.js';
 
 const READ_BYTES = 262_144;
 
-export class Spool {
+export class Spool implements AsyncDisposable {
   private file: FileHandle | undefined;
   private length = 0;
 
@@ -42,8 +43,13 @@ export class Spool {
     }
   }
 
+  /** Never rejects, because the contents are discarded anyway. */
   async close(): Promise<void> {
-    await this.file?.close();
+    await closeQuietly(this.file);
     this.file = undefined;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }

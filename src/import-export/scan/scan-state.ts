@@ -74,33 +74,22 @@ export class ScanState {
 
   /** Replaces the key list. Each page is stored as its length, followed by each key with its length. */
   async writeKeys(pages: AsyncIterable<readonly Buffer[]>): Promise<void> {
-    const file = await open(this.keysPath, 'w', FILE_MODE);
-    try {
-      for await (const keys of pages)
-        if (keys.length > 0) await file.appendFile(withLength(Buffer.concat(keys.map(withLength))));
-      await file.sync();
-    } finally {
-      await file.close();
-    }
+    await writeFile(this.keysPath, encodePages(pages), { mode: FILE_MODE, flush: true });
   }
 
   async *readKeys(from: number): AsyncGenerator<KeyPage> {
-    const file = await open(this.keysPath, 'r');
+    await using file = await open(this.keysPath, 'r');
     const readAt = async (offset: number, length: number): Promise<Buffer> => {
       const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, offset);
       if (bytesRead < length) throw new Error(`the key list ${this.keysPath} is truncated`);
       return buffer;
     };
-    try {
-      const { size } = await file.stat();
-      for (let offset = from; offset < size;) {
-        const length = (await readAt(offset, LENGTH_BYTES)).readUInt32LE();
-        const keys = splitByLengths(await readAt(offset + LENGTH_BYTES, length));
-        offset += LENGTH_BYTES + length;
-        yield { keys, nextOffset: offset };
-      }
-    } finally {
-      await file.close();
+    const { size } = await file.stat();
+    for (let offset = from; offset < size;) {
+      const length = (await readAt(offset, LENGTH_BYTES)).readUInt32LE();
+      const keys = splitByLengths(await readAt(offset + LENGTH_BYTES, length));
+      offset += LENGTH_BYTES + length;
+      yield { keys, nextOffset: offset };
     }
   }
 
@@ -132,6 +121,10 @@ export async function listCheckpointedDatabases(directory: string): Promise<read
 
 function unusable(directory: string, { message }: Error): Error {
   return new Error(`cannot use the state directory ${directory} (see --state-dir): ${message}`);
+}
+
+async function* encodePages(pages: AsyncIterable<readonly Buffer[]>): AsyncGenerator<Buffer, void> {
+  for await (const keys of pages) if (keys.length > 0) yield withLength(Buffer.concat(keys.map(withLength)));
 }
 
 function withLength(bytes: Buffer): Buffer {

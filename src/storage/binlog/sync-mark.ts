@@ -13,6 +13,7 @@ import { constants, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { type Env, pause } from '../../runtime/env.js';
+import { closeQuietly } from '../../util/closing.js';
 
 export const SYNC_MARK_FILE = 'binlog-synced';
 const POSITION_BYTES = 10;
@@ -58,7 +59,9 @@ export class SyncMarkFile implements SyncMark {
   /** The file stays open while positions keep arriving, because each system call is a trip through the thread pool. */
   private async write(): Promise<void> {
     while (this.unwritten !== undefined) {
-      const file = await open(this.path, constants.O_WRONLY | constants.O_CREAT).catch(() => undefined);
+      await using stack = new AsyncDisposableStack();
+      const flags = constants.O_WRONLY | constants.O_CREAT;
+      const file = stack.adopt(await open(this.path, flags).catch(() => undefined), closeQuietly);
       do {
         const bytes = encodeMark(this.unwritten);
         this.unwritten = undefined;
@@ -66,7 +69,6 @@ export class SyncMarkFile implements SyncMark {
           await new Promise((resolve) => write(file.fd, bytes, 0, bytes.length, 0, resolve));
         await pause(this.env, WRITE_INTERVAL_MS);
       } while (file !== undefined && this.unwritten !== undefined);
-      await file?.close().catch(() => {});
     }
     this.writing = undefined;
   }

@@ -6,7 +6,7 @@
  * table that the old one ever listed (google/leveldb#299). This module reads a MANIFEST of any size while
  * keeping only the live tables in memory, and can replace it with a short equivalent.
  */
-import { open, readFile, rename } from 'node:fs/promises';
+import { open, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { ByteWriter } from '../../util/bytes.js';
 import { syncDirectory } from '../../util/sync-directory.js';
@@ -82,7 +82,7 @@ export async function currentManifestName(path: string): Promise<string> {
  */
 export async function readManifest(path: string): Promise<Manifest> {
   const file = join(path, await currentManifestName(path));
-  const handle = await open(file).catch((error) => Promise.reject(toReadError(file, error)));
+  await using handle = await open(file).catch((error) => Promise.reject(toReadError(file, error)));
   try {
     const { size: fileBytes } = await handle.stat();
     const manifest: Manifest = { file, fileBytes, ...NO_NUMBERS, tables: new Map() };
@@ -104,8 +104,6 @@ export async function readManifest(path: string): Promise<Manifest> {
     return { ...manifest, isTorn: scanner.isTorn };
   } catch (error) {
     throw toReadError(file, error);
-  } finally {
-    await handle.close();
   }
 }
 
@@ -113,13 +111,7 @@ export async function readManifest(path: string): Promise<Manifest> {
 export async function rewriteManifest(manifest: Manifest): Promise<void> {
   const path = dirname(manifest.file);
   const temporary = join(path, TEMPORARY_FILE);
-  const handle = await open(temporary, 'w');
-  try {
-    await handle.writeFile(encodeLevelLog(encodeManifest(manifest)));
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  await writeFile(temporary, encodeLevelLog(encodeManifest(manifest)), { flush: true });
   await rename(temporary, manifest.file);
   await syncDirectory(path);
 }
