@@ -49,6 +49,7 @@ export class FileReader {
   /** The last read in `waiting`, whose range may still grow. */
   private last: { readonly range: Range; readonly bytes: Promise<Buffer> } | undefined;
   private inFlight = 0;
+  private isClosed = false;
 
   constructor(
     private readonly files: Files,
@@ -77,6 +78,7 @@ export class FileReader {
     const { number } = range;
     const file = this.open.get(number) ?? this.openFile(number);
     file.reads++;
+    if (this.isClosed) this.startClosing(number);
     if (this.inFlight < CONCURRENT_READS_MAX) this.inFlight++;
     else await new Promise<void>((resolve) => this.waiting.push(resolve));
     if (this.last?.range === range) this.last = undefined;
@@ -104,7 +106,7 @@ export class FileReader {
     into = scratch,
   ): Buffer | undefined {
     // Replacing an open file would take longer than the slow read itself.
-    const mayOpen = !mayBeSlow || this.open.size < OPEN_FILES_MAX;
+    const mayOpen = !this.isClosed && (!mayBeSlow || this.open.size < OPEN_FILES_MAX);
     const handle = (this.open.get(file) ?? (mayOpen ? this.openFile(file) : undefined))?.handle;
     if (handle === undefined || length > into.bytes.length)
       return mayBeSlow ? this.files.readNow?.(this.pathOf(file), offset, length) : undefined;
@@ -119,7 +121,9 @@ export class FileReader {
     await Promise.all(this.closing);
   }
 
+  /** The owner's reads in flight may still ask for more. They are served, but leave no file open. */
   async close(): Promise<void> {
+    this.isClosed = true;
     for (const number of [...this.open.keys()]) this.startClosing(number);
     await Promise.all(this.closing);
   }

@@ -23,6 +23,7 @@
  */
 
 import { FormatError } from '../../util/bytes.js';
+import { closeQuietly } from '../../util/closing.js';
 import type { AppendFile, Files } from '../files.js';
 import type { Binlog, BinlogEntry, BinlogOptions, RecoveredReplica, ReplicaId } from './binlog.js';
 import { BinlogIndex, type ReplicaLog } from './binlog-index.js';
@@ -97,6 +98,8 @@ export async function openBinlog(
   const names = await files.list(BINLOG_DIRECTORY);
   const recovery = new Recovery(files, options, parseSegmentNumbers(names), getAppliedIndex);
   const { replay, entries, file } = await recovery.run(await readSegmentIndexes(files, names, options));
+  await using onFailure = new AsyncDisposableStack();
+  onFailure.adopt(file, closeQuietly);
   const { index } = replay;
   await pruneSegmentIndexes(files, names, index);
   const replicas = new Map<ReplicaId, RecoveredReplica>();
@@ -104,6 +107,7 @@ export async function openBinlog(
     replicas.set(log.replicaId, toRecoveredReplica(log, entries.get(log.replicaId) ?? []));
   const corruption = replay.corruption.map((corruption) => describeCorruption(corruption));
   const replicasMayBeMissing = replay.corruption.some(({ replicaId }) => replicaId === undefined);
+  onFailure.move();
   return {
     binlog: new SegmentedBinlog(files, options, index, file),
     replicas,
@@ -175,7 +179,8 @@ class Recovery {
     const replay = new Replay(this.files, reader, segmentIndexes, await this.options.syncMark?.read());
     await replay.run(this.segments);
     this.tornBytes += replay.tornBytes;
-    const file = await replay.openLast();
+    await using onFailure = new AsyncDisposableStack();
+    const file = onFailure.adopt(await replay.openLast(), closeQuietly);
     const { index } = replay;
     const applied = new Map<ReplicaId, number>();
     for (const log of index.sortedReplicas()) {
@@ -191,6 +196,7 @@ class Recovery {
     const isIntact = replay.corruption.length === 0 && index.sortedReplicas().every(hasAllEntries);
     for (const log of index.sortedReplicas())
       if (!hasAllEntries(log)) log.corruptionReason ??= 'some of its unapplied entries cannot be read';
+    onFailure.move();
     return { replay, entries, file, isIntact };
   }
 }
@@ -242,10 +248,12 @@ class Replay {
     const last = this.index.segments[this.index.segments.length - 1];
     // After a lost tail, the log continues in a new segment, whose header preserves the evidence.
     if (last === undefined || this.isTailLost) return undefined;
-    const file = await this.files.open(segmentPath(last.segment));
+    await using onFailure = new AsyncDisposableStack();
+    const file = onFailure.adopt(await this.files.open(segmentPath(last.segment)), closeQuietly);
     if (file.lengthBytes > last.bytes) await file.truncate(last.bytes);
     await file.sync();
     await this.files.syncDirectory(BINLOG_DIRECTORY);
+    onFailure.move();
     return file;
   }
 

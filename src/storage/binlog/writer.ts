@@ -22,6 +22,7 @@
  * later appends.
  */
 import { invariant } from '../../util/assert.js';
+import { closeInOrder, closeQuietly } from '../../util/closing.js';
 import { pushAll } from '../../util/lists.js';
 import { DiskFullRetrier, DiskSpaceMonitor, type DiskState } from '../disk-space.js';
 import type { AppendFile, Files } from '../files.js';
@@ -223,10 +224,13 @@ export class SegmentedBinlog implements Binlog {
     this.closed = true;
     await this.flushing;
     await this.segmentIndexWrites; // Otherwise the next open could find a partially written segment index.
-    if (this.file !== undefined && this.fatalError === undefined) await this.syncUnsynced(this.file);
-    await this.file?.close();
+    const { file } = this;
     this.file = undefined;
-    await this.options.syncMark?.flush();
+    await closeInOrder([
+      () => (file !== undefined && this.fatalError === undefined ? this.syncUnsynced(file) : undefined),
+      () => file?.close(),
+      () => this.options.syncMark?.flush(),
+    ]);
   }
 
   /**
@@ -446,16 +450,13 @@ function estimateRecordsBytes(records: readonly BinlogRecord[]): number {
 
 async function createSegment(files: Files, header: SegmentHeader, bounds: BoundsWriter): Promise<AppendFile> {
   const { segment } = header;
-  const file = await files.create(segmentPath(segment));
-  try {
-    await file.append([encodeSegmentHeader(header)]);
-    await file.sync();
-    await files.syncDirectory(BINLOG_DIRECTORY);
-    await bounds.update({ newest: segment });
-  } catch (error) {
-    await file.close();
-    throw error;
-  }
+  await using onFailure = new AsyncDisposableStack();
+  const file = onFailure.adopt(await files.create(segmentPath(segment)), closeQuietly);
+  await file.append([encodeSegmentHeader(header)]);
+  await file.sync();
+  await files.syncDirectory(BINLOG_DIRECTORY);
+  await bounds.update({ newest: segment });
+  onFailure.move();
   return file;
 }
 

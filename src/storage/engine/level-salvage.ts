@@ -6,6 +6,7 @@
 import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { ClassicLevel } from 'classic-level';
+import { closeQuietly } from '../../util/closing.js';
 import { catchCorruption } from '../corruption.js';
 import type { Engine } from './engine.js';
 import { filterTableFiles, listFileNames, parseLogNumber } from './level-check.js';
@@ -71,14 +72,16 @@ export async function openLevelRemains(
   const corrupt = await findCorruptTables(manifest, onRead);
   const all = excised.concat(corrupt);
   const lost = all.flatMap(({ lost }) => lost);
+  await using onFailure = new AsyncDisposableStack();
   let newer: Engine | undefined;
   if (lost.length > 0 && !isRebuilt) {
     await createWorkingCopy(path, join(scratch, 'newer'), withNewerTables(original, corrupt));
-    newer = await openLevelEngine(join(scratch, 'newer'), OPTIONS);
+    newer = onFailure.adopt(await openLevelEngine(join(scratch, 'newer'), OPTIONS), closeQuietly);
   }
   await exciseBadBlocks(manifest, corrupt);
   if (isRebuilt) await mergeTables(copy);
   const tree = await openLevelEngine(copy, OPTIONS);
+  onFailure.move();
   const hasUnknownGaps = all.some(({ isUnbounded }) => isUnbounded);
   return {
     tree,

@@ -9,6 +9,7 @@ import { basename } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import { type Env, yieldToEventLoop } from '../../runtime/env.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import { closeInOrder } from '../../util/closing.js';
 import { Slab } from '../../util/slab.js';
 import {
   EMPTY_ENGINE_STATS,
@@ -230,8 +231,10 @@ class ThreadedEngine implements Engine {
   private async release(): Promise<void> {
     this.isOpen = false;
     this.channel.close(new Error('the storage engine is closed'));
-    await this.thread.terminate();
-    await this.database.close();
-    await this.valueFiles.close();
+    await closeInOrder([
+      () => this.thread.terminate(),
+      () => this.database.close(),
+      () => this.valueFiles.close(),
+    ]);
   }
 }

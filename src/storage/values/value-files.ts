@@ -7,6 +7,7 @@
  */
 
 import type { Log } from '../../runtime/env.js';
+import { closeInOrder, closeQuietly } from '../../util/closing.js';
 import {
   CorruptionError,
   catchCorruption,
@@ -45,6 +46,12 @@ export class LogHead {
   unsampledBytes = 0;
   /** The number of bytes that the batch in progress has appended. */
   appendedBytes = 0;
+}
+
+async function sealHead(head: LogHead): Promise<void> {
+  const { appender } = head;
+  Object.assign(head, new LogHead());
+  await appender?.close();
 }
 
 export class ValueFiles {
@@ -121,14 +128,9 @@ export class ValueFiles {
     return this.heads.some((head) => head.file === file);
   }
 
-  /** Stops appending to the files that `selects` accepts, or to all. */
-  async seal(selects?: (file: ValueFile) => boolean): Promise<void> {
-    for (const head of this.heads) {
-      const { file, appender } = head;
-      if (selects !== undefined && (file === undefined || !selects(file))) continue;
-      Object.assign(head, new LogHead());
-      await appender?.close();
-    }
+  /** Stops appending to the files that `selects` accepts. */
+  async seal(selects: (file: ValueFile) => boolean): Promise<void> {
+    for (const head of this.heads) if (head.file !== undefined && selects(head.file)) await sealHead(head);
   }
 
   /** Returns true if the file is part of the log, and is not known to be corrupt. */
@@ -195,9 +197,11 @@ export class ValueFiles {
   }
 
   async close(): Promise<void> {
-    await this.seal();
-    await this.suspectsWritten;
-    await this.reader.close();
+    await closeInOrder([
+      ...this.heads.map((head) => () => sealHead(head)),
+      () => this.suspectsWritten,
+      () => this.reader.close(),
+    ]);
   }
 
   private add(file: ValueFile): void {
@@ -219,9 +223,11 @@ export class ValueFiles {
 
   private async create(number: number): Promise<AppendFile> {
     await this.files.createDirectory(VALUES_DIRECTORY);
-    const file = await this.files.create(valueFilePath(number));
+    await using onFailure = new AsyncDisposableStack();
+    const file = onFailure.adopt(await this.files.create(valueFilePath(number)), closeQuietly);
     await this.files.syncDirectory(VALUES_DIRECTORY);
     await this.files.syncDirectory(VALUES_DIRECTORY.slice(0, VALUES_DIRECTORY.lastIndexOf('/')));
+    onFailure.move();
     return file;
   }
 

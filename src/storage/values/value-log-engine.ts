@@ -5,6 +5,7 @@
  * as they wrote them. See docs/internals/value-log.md.
  */
 
+import { closeInOrder } from '../../util/closing.js';
 import { catchCorruption } from '../corruption.js';
 import { readLogVersionRow, VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
 import {
@@ -161,7 +162,6 @@ class ValueLogEngine implements PackingEngine {
 
   async close(): Promise<void> {
     this.stopWaiting();
-    await this.writer.exclusive(() => this.files.close());
-    await this.tree.close();
+    await closeInOrder([() => this.writer.exclusive(() => this.files.close()), () => this.tree.close()]);
   }
 }
