@@ -26,6 +26,7 @@ import { encodeMeta } from '../../slot/state/record-codec.js';
 import type { BinlogRecord } from '../../storage/binlog/binlog.js';
 import { openBinlog } from '../../storage/binlog/recovery.js';
 import type { Files } from '../../storage/files.js';
+import { closeInOrder } from '../../util/closing.js';
 import { maxOf, pushAll } from '../../util/lists.js';
 import type { Catalog } from '../catalog/history.js';
 import type { PackReader } from '../catalog/packs.js';
@@ -96,8 +97,8 @@ export async function restoreNode(request: RestoreRequest, disk: EmptyDisk): Pro
   }
   const { binlog } = await openBinlog(disk.files, BINLOG_OPTIONS, () => 0);
   binlog.stopWaiting();
-  await binlog.append(records.sort((one, other) => one.replicaId - other.replicaId));
-  await binlog.close();
+  records.sort((one, other) => one.replicaId - other.replicaId);
+  await closeInOrder([() => binlog.append(records), () => binlog.close()]);
   const topology = singleNodeTopology(newestCatalog(plans), tables, newId(env));
   await writeJson(disk.files, TOPOLOGY_FILE, topology);
   return topology;

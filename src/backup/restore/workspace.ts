@@ -14,6 +14,7 @@ import type { Files } from '../../storage/files.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { VALUE_LOG_SETTINGS } from '../../storage/values/options.js';
 import { openValueLogEngine } from '../../storage/values/value-log-engine.js';
+import { closeInOrder, closeQuietly } from '../../util/closing.js';
 
 const MIB = 1024 * 1024;
 export const DIRTY_BYTES_MAX = 32 * MIB;
@@ -53,11 +54,15 @@ export class Workspace implements LoaderDeps {
     this.checkpointer = new Checkpointer(env, engine, CHECKPOINTS, 0, this.fatal);
   }
 
+  /** Closes the engine if it fails. */
   static async open(env: Env, { files, engine }: EmptyDisk): Promise<Workspace> {
+    await using onFailure = new AsyncDisposableStack();
+    onFailure.adopt(engine, closeQuietly);
     const values = { env, files, settings: VALUE_LOG_SETTINGS, layout: ROW_LAYOUT, mayCreate: () => true };
     const opened = new RangeMappedEngine(await openValueLogEngine(await openChecksumEngine(engine), values));
     // Unlike a node, a restore fails if the disk is full.
     opened.stopWaiting();
+    onFailure.move();
     return new Workspace(env, opened);
   }
 
@@ -77,7 +82,6 @@ export class Workspace implements LoaderDeps {
   }
 
   async close(): Promise<void> {
-    await this.checkpointer.close();
-    await this.engine.close();
+    await closeInOrder([() => this.checkpointer.close(), () => this.engine.close()]);
   }
 }

@@ -19,6 +19,7 @@ import { lowerCompactionPriority } from '../../storage/engine/level-process.js';
 import type { Files } from '../../storage/files.js';
 import { openThreadedEngine } from '../../storage/thread/threaded-engine.js';
 import type { ValueLogOwner } from '../../storage/values/options.js';
+import { closeQuietly } from '../../util/closing.js';
 import { CORRUPTION_FILE } from '../replicas/corrupt-replicas.js';
 import type { NodeRuntime } from '../runtime.js';
 import { type EngineOptions, SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data.js';
@@ -70,8 +71,10 @@ export function createEngineOpener(
       await priorityLowered;
       const isSuspect =
         (await exists(join(dataDir, CORRUPTION_FILE))) || (await exists(join(dataDir, SUSPECT_FILE)));
-      const engine = await open(owner, isSuspect);
+      await using onFailure = new AsyncDisposableStack();
+      const engine = onFailure.adopt(await open(owner, isSuspect), closeQuietly);
       await rm(join(dataDir, SUSPECT_FILE), { force: true });
+      onFailure.move();
       return engine;
     },
     replaceEngine: async (owner) => {

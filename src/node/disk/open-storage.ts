@@ -8,6 +8,7 @@ import {
   type StoredState,
 } from '../../slot/checkpoint/stored-states.js';
 import type { OpenedBinlog } from '../../storage/binlog/recovery.js';
+import { closeQuietly } from '../../util/closing.js';
 import type { NodeSettings } from '../config/settings.js';
 import type { DegradedReplicas } from '../replicas/degraded-replicas.js';
 import { RetiredLogs } from '../replicas/retired-logs.js';
@@ -36,6 +37,8 @@ export async function openStorage(
     onRepaired: () => degraded().onRepaired(),
   });
   const { engine, states } = opened;
+  await using onFailure = new AsyncDisposableStack();
+  onFailure.adopt(engine, closeQuietly);
   const checkpointer = new Checkpointer(
     runtime.env,
     engine,
@@ -43,6 +46,7 @@ export async function openStorage(
     states.lastStateId,
     runtime.fatal,
   );
+  onFailure.adopt(checkpointer, closeQuietly);
   const recovery = await openNodeBinlog(
     runtime,
     {
@@ -52,11 +56,13 @@ export async function openStorage(
     },
     appliedIndexLookup(states),
   );
+  onFailure.adopt(recovery.binlog, closeQuietly);
   checkpointer.skipStateIds(maxSnapshotStateId(recovery.replicas.values()));
   const stored = await finishInstalls(engine, states, recovery.replicas.values());
   await recordEngineLosses(runtime, opened, stored);
   const retiredLogs = new RetiredLogs(runtime, recovery.binlog);
   await retiredLogs.load();
   isOpen = true;
+  onFailure.move();
   return { ...opened, checkpointer, recovery, retiredLogs, stored };
 }

@@ -17,6 +17,7 @@ import { openLevelEngine } from '../../storage/engine/level-engine.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { VALUE_LOG_SETTINGS } from '../../storage/values/options.js';
 import { openValueLogEngine } from '../../storage/values/value-log-engine.js';
+import { closeInOrder, closeQuietly } from '../../util/closing.js';
 import { BOOT_FILE, IDENTITY_FILE, LOCAL_NODES_DIRECTORY } from '../identity/data-directory.js';
 import { readJson, writeJson } from '../identity/json-files.js';
 import { RunHistory, readBootFileId } from '../identity/run-history.js';
@@ -46,9 +47,9 @@ export class SalvageOutput {
 
   static async create(env: Env, directory: string, featureLevel: number): Promise<SalvageOutput> {
     const files = nodeFiles(directory);
-    const tree = await openChecksumEngine(
-      await openLevelEngine(join(directory, 'engine'), { openFilesMax: 100 }),
-    );
+    await using onFailure = new AsyncDisposableStack();
+    const database = await openLevelEngine(join(directory, 'engine'), { openFilesMax: 100 });
+    const tree = await openChecksumEngine(onFailure.adopt(database, closeQuietly));
     const mayCreate = (): boolean => featureLevel >= VALUE_LOG_LEVEL;
     const engine = await openValueLogEngine(tree, {
       env,
@@ -57,9 +58,11 @@ export class SalvageOutput {
       layout: ROW_LAYOUT,
       mayCreate,
     });
+    onFailure.adopt(engine, closeQuietly);
     const { binlog } = await openBinlog(files, BINLOG_OPTIONS, () => 0);
     // A full disk must fail the salvage instead of blocking it.
     binlog.stopWaiting();
+    onFailure.move();
     return new SalvageOutput(env, directory, engine, binlog);
   }
 
@@ -96,8 +99,7 @@ export class SalvageOutput {
   }
 
   async close(): Promise<void> {
-    await this.binlog.close();
-    await this.engine.close();
+    await closeInOrder([() => this.binlog.close(), () => this.engine.close()]);
   }
 
   private async flush(): Promise<void> {
@@ -108,12 +110,8 @@ export class SalvageOutput {
 }
 
 async function syncTree(path: string): Promise<void> {
-  const handle = await open(path);
-  try {
-    if ((await handle.stat()).isDirectory())
-      for (const name of await readdir(path)) await syncTree(join(path, name));
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path);
+  if ((await handle.stat()).isDirectory())
+    for (const name of await readdir(path)) await syncTree(join(path, name));
+  await handle.sync();
 }

@@ -16,6 +16,7 @@ import { SyncMarkFile } from '../../storage/binlog/sync-mark.js';
 import { openLevelEngine } from '../../storage/engine/level-engine.js';
 import { isLevelInUse } from '../../storage/engine/level-salvage.js';
 import { u32 } from '../../util/bytes.js';
+import { closeInOrder } from '../../util/closing.js';
 import {
   DIRECTORY_FORMAT,
   IDENTITY_FILE,
@@ -103,7 +104,7 @@ export async function salvage(
       unassigned: await inventory.describeUnassigned(replicas),
     };
   } finally {
-    for (const cleanup of cleanups.reverse()) await cleanup();
+    await closeInOrder(cleanups.reverse());
   }
 }
 

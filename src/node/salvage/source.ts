@@ -18,6 +18,7 @@ import { BEYOND_ALL_KEYS } from '../../storage/values/tree-rows.js';
 import { ValueFiles } from '../../storage/values/value-files.js';
 import { readOneStep, ValueReader } from '../../storage/values/value-reader.js';
 import { u32 } from '../../util/bytes.js';
+import { closeInOrder, closeQuietly } from '../../util/closing.js';
 
 const STEP_ROWS = 1000;
 /** Around a bad block, values are read one by one, without a limit on their total size. */
@@ -52,8 +53,11 @@ export class SalvageSource {
     onRead: (bytes: number) => void,
   ): Promise<SalvageSource> {
     const remains = await openLevelRemains(join(directory, 'engine'), scratch, onRead);
+    await using onFailure = new AsyncDisposableStack();
+    onFailure.adopt(remains.tree, closeQuietly);
+    onFailure.adopt(remains.newer, closeQuietly);
     const files = readOnlyFiles(directory);
-    const values = new ValueFiles(files, silentLog);
+    const values = onFailure.adopt(new ValueFiles(files, silentLog), closeQuietly);
     // The tree's list of files may be lost, and reads by pointer need no lengths.
     for (const number of (await files.list(VALUES_DIRECTORY)).flatMap(
       (name) => parseValueFileName(name) ?? [],
@@ -67,7 +71,9 @@ export class SalvageSource {
       write: () => Promise.reject(new Error(`${directory} is read-only`)),
       close: () => remains.tree.close(),
     };
-    return new SalvageSource(await RangeMappedEngine.open(engine), remains, values, onRead);
+    const source = new SalvageSource(await RangeMappedEngine.open(engine), remains, values, onRead);
+    onFailure.move();
+    return source;
   }
 
   get problems(): readonly string[] {
@@ -143,8 +149,10 @@ export class SalvageSource {
   }
 
   async close(): Promise<void> {
-    await this.values.close();
-    await this.remains.newer?.close();
-    await this.engine.close();
+    await closeInOrder([
+      () => this.values.close(),
+      () => this.remains.newer?.close(),
+      () => this.engine.close(),
+    ]);
   }
 }
