@@ -189,6 +189,13 @@ const SHORT_SPREADS: readonly string[] = [
   'storage/binlog/binlog-index.ts: this.sortedRegions.splice',
 ];
 
+/** The calls that open a `FileHandle` for an object whose `close` method closes it. */
+const OWNED_HANDLES: readonly string[] = [
+  "import-export/export/spool.ts: open(this.path, 'wx+', 0o600)",
+  'storage/node-files.ts: open(resolvePath(path), constants.O_WRONLY)',
+  "storage/node-files.ts: open(resolvePath(path), 'r')",
+];
+
 /** Limits on lines of code, not counting comments. A longer file usually has more than one job. */
 const LINES_MAX = 550;
 const FUNCTION_LINES_MAX = 60;
@@ -334,6 +341,14 @@ test('no list is spread into a call, because a long list overflows the stack (sr
   const probe = 'const a = Math.max(0, ...sizes(of([...keys])));\nlist.push([...keys], { ...one });';
   assert.deepEqual(spreadInto({ path: 'probe.ts', text: probe }), ['probe.ts: Math.max']);
   assert.deepEqual([...new Set(sources.flatMap(spreadInto))], SHORT_SPREADS);
+});
+
+test('file handles are disposed, because collecting an open one ends the process (src/util/closing.ts)', () => {
+  const probe = (body: string): string[] =>
+    undisposedHandles({ path: 'probe.ts', text: `import { open } from 'node:fs/promises';\n${body}` });
+  assert.deepEqual(probe('const file = await open(path);'), ['probe.ts: open(path)']);
+  assert.deepEqual(probe('await using file = await open(path);\nstack.use(await open(path));'), []);
+  assert.deepEqual(sources.flatMap(undisposedHandles), OWNED_HANDLES);
 });
 
 test('every file is imported', () => {
@@ -494,6 +509,14 @@ function spreadInto({ path, text }: Source): string[] {
     else if (token !== '...') open.pop();
   }
   return found;
+}
+
+/** Lists the calls of `open` and `opendir` whose result goes neither to `await using` nor to a disposable stack. */
+function undisposedHandles({ path, text }: Source): string[] {
+  if (!/\bopen(?:dir)?\b[^;{]*\} from 'node:fs\/promises'/.test(text)) return [];
+  const call =
+    /(?<![\w.]|async |(?:await using \w+ = |\.(?:use|adopt)\(\s*)await )open(?:dir)?\((?:[^()]|\([^()]*\))*\)/g;
+  return [...text.matchAll(call)].map(([found]) => `${path}: ${found}`);
 }
 
 /** Relies on the formatter, which indents a function's closing brace like its first line. */

@@ -52,6 +52,7 @@ export class SimFiles implements Files {
   /** Hook for injecting disk errors. If it returns an error, the operation fails with it. */
   fault: (label: string) => Error | undefined = () => undefined;
   private readonly epoch: number;
+  private readonly handles = new Set<{ readonly path: string }>();
 
   constructor(
     private readonly schedule: Schedule = (_label, run) => queueMicrotask(run),
@@ -96,6 +97,11 @@ export class SimFiles implements Files {
   /** The contents that a newly started process would read, by name. */
   get content(): ReadonlyMap<string, Buffer> {
     return new Map([...this.disk.names].map(([path, inode]) => [path, inode.cached]));
+  }
+
+  /** The files that this process has opened and not closed. */
+  get openPaths(): string[] {
+    return [...this.handles].map(({ path }) => path);
   }
 
   /** Incremented by each event that may have changed durable data. */
@@ -166,11 +172,15 @@ export class SimFiles implements Files {
   openForReading(path: string): Promise<ReadFile> {
     return this.effect(`openForReading ${path}`, () => {
       const inode = this.inode(path);
+      const release = this.trackHandle(path);
       return {
         read: (offset, length) =>
           this.effect(`read ${path}`, () => Buffer.from(readInode(inode, offset, length))),
         readNow: (offset, length, into) => readInode(inode, offset, length).copy(into),
-        close: () => this.effect(`closeReader ${path}`, () => {}),
+        close: () => {
+          release();
+          return this.effect(`closeReader ${path}`, () => {});
+        },
       };
     });
   }
@@ -221,7 +231,15 @@ export class SimFiles implements Files {
     return this.effect('freeBytes', () => this.freeNow());
   }
 
+  /** Returns the function that releases the handle. Like a real descriptor, it is gone even if closing fails. */
+  private trackHandle(path: string): () => void {
+    const handle = { path };
+    this.handles.add(handle);
+    return () => void this.handles.delete(handle);
+  }
+
   private appendFile(path: string, inode: Inode): AppendFile {
+    const release = this.trackHandle(path);
     let busy = false;
     let closed = false;
     const effect = async (label: string, run: () => void): Promise<void> => {
@@ -254,10 +272,12 @@ export class SimFiles implements Files {
           // The truncated bytes may still be durable, so they must not be overwritten in place.
           inode.backing = EMPTY_BUFFER;
         }),
-      close: () =>
-        effect('close', () => {
+      close: () => {
+        release();
+        return effect('close', () => {
           closed = true;
-        }),
+        });
+      },
     };
   }
 
