@@ -20,6 +20,7 @@ import { declaresFlag } from '../../commands/scripts/script.js';
 import { array, type ErrorKind, integer, type Reply } from '../../resp/reply.js';
 import type { MemoryAccount } from '../../runtime/memory/account.js';
 import type { MemoryTree } from '../../runtime/memory/tree.js';
+import { unpooledCopy } from '../../util/bytes.js';
 import { sha1Hex } from '../../util/hashes.js';
 import { outcomeToReply } from '../routing/error-replies.js';
 import { sendToSlots } from '../routing/send-to-slots.js';
@@ -201,7 +202,7 @@ export class ScriptManager {
     if (cached === undefined) this.textAccount.add(text.length);
     this.texts.delete(digest);
     // Copy the text, because the request's buffer may be a slice of a much larger one.
-    this.lastText = cached ?? Buffer.from(text);
+    this.lastText = cached ?? unpooledCopy(text);
     this.texts.set(digest, this.lastText);
     for (const [oldest, { length }] of this.texts) {
       if (!this.textAccount.isOverLimit) break;
@@ -268,7 +269,7 @@ export class ScriptManager {
       const argv = [Buffer.from('FUNCTION'), Buffer.from('RESTORE'), reply.bytes, Buffer.from('FLUSH')];
       const replies = await this.sendToGroups(table, argv, (groups) => groups.slice(1));
       if (replies.some(({ kind }) => kind === 'error')) return false;
-      lastSynced = reply.bytes;
+      lastSynced = unpooledCopy(reply.bytes);
       this.syncedLibraries.set(tableId, lastSynced);
     }
     return false;

@@ -5,6 +5,7 @@
 
 import type { ChannelKind } from '../../commands/server/session.js';
 import { globMatches } from '../../commands/util/glob.js';
+import { unpooledCopy } from '../../util/bytes.js';
 import { isOfKind, type Topic, topicKind, topicName } from './topic.js';
 
 export class TopicSet {
@@ -29,7 +30,7 @@ export class TopicSet {
     if (kind === undefined || this.all.has(topic)) return;
     this.all.add(topic);
     this.sizes[kind]++;
-    if (kind === 'pattern') this.patterns.set(topic, topicName(topic));
+    if (kind === 'pattern') this.patterns.set(topic, unpooledCopy(topicName(topic)));
     if (kind === 'prefix') this.prefixes.add(topic);
   }
 

@@ -5,6 +5,7 @@
  * Images exclude two regions whose contents never outlive a call from the host: the C stack, and the scratch
  * buffer through which strings are passed to Lua.
  */
+import { unpooledCopy } from '../../util/bytes.js';
 import type { LuaVm } from './lua-vm.js';
 
 interface Segment {
@@ -75,5 +76,5 @@ function capturedRanges({ lua, heapEnd, scratch }: LuaVm): readonly (readonly [n
 }
 
 function copyRange({ memory }: LuaVm, from: number, to: number): Buffer {
-  return Buffer.from(memory.subarray(from, to));
+  return unpooledCopy(memory.subarray(from, to));
 }

@@ -5,7 +5,7 @@
  */
 
 import type { ScanPosition } from '../../slot/model/txn.js';
-import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import { copyIfSmallSlice, fromLatin1, toLatin1 } from '../../util/bytes.js';
 import { type IndexDefinition, scannedFieldCount, type WordLists } from './definition.js';
 
 export interface Catalog {
@@ -47,12 +47,17 @@ export function decodeJsonRecord<Value>(bytes: Buffer | undefined): Value | unde
   return bytes && (decoded.get(bytes) as Value);
 }
 
+/** A slot keeps its records in memory, so they do not share it with short-lived buffers. */
+export function encodeJsonRecord(value: unknown): Buffer {
+  return copyIfSmallSlice(fromLatin1(JSON.stringify(value)));
+}
+
 export function decodeIndexRecord(bytes: Buffer | undefined): IndexRecord {
   return decodeJsonRecord(bytes) ?? EMPTY_RECORD;
 }
 
 export function encodeIndexRecord({ catalog, revision, backfill, garbage }: IndexRecord): Buffer {
-  return fromLatin1(JSON.stringify({ catalog, revision, backfill, garbage }));
+  return encodeJsonRecord({ catalog, revision, backfill, garbage });
 }
 
 /**

@@ -3,8 +3,7 @@
 import { isBefore, type Position } from '../../slot/model/position.js';
 import { INDEX_RECORD, type IndexRecords } from '../../slot/model/secondary-index.js';
 import type { ScanPosition } from '../../slot/model/txn.js';
-import { copyIfSmallSlice, fromLatin1 } from '../../util/bytes.js';
-import { decodeIndexRecord, decodeJsonRecord, type IndexRecord } from '../index/catalog.js';
+import { decodeIndexRecord, decodeJsonRecord, encodeJsonRecord, type IndexRecord } from '../index/catalog.js';
 import type { Extent } from '../storage/segment.js';
 
 /** Holds the next run id. Each run has its number of blocks in a record whose name starts with this one's. */
@@ -58,7 +57,7 @@ export function readManifest(records: RecordReader, indexId: number): Manifest |
 }
 
 export function writeManifest(records: IndexRecords, indexId: number, manifest: Manifest | undefined): void {
-  records.putInternal(manifestNameOf(indexId), manifest && fromLatin1(JSON.stringify(manifest)));
+  records.putInternal(manifestNameOf(indexId), manifest && encodeJsonRecord(manifest));
 }
 
 export function usesPostings(manifest: Manifest | undefined): boolean {
@@ -70,7 +69,7 @@ export function readNextRunId(records: RecordReader): number {
 }
 
 export function raiseNextRunId(records: IndexRecords, nextId: number): void {
-  if (nextId > readNextRunId(records)) records.putInternal(RUNS_RECORD, fromLatin1(String(nextId)));
+  if (nextId > readNextRunId(records)) records.putInternal(RUNS_RECORD, encodeJsonRecord(nextId));
 }
 
 export function readBlockCount(records: RecordReader, run: string): number {
@@ -78,10 +77,7 @@ export function readBlockCount(records: RecordReader, run: string): number {
 }
 
 export function writeBlockCount(records: IndexRecords, run: string, count: number): void {
-  records.putInternal(
-    RUN_PREFIX + run,
-    count === 0 ? undefined : copyIfSmallSlice(fromLatin1(String(count))),
-  );
+  records.putInternal(RUN_PREFIX + run, count === 0 ? undefined : encodeJsonRecord(count));
 }
 
 /** Lists every run that has rows, including those that are incomplete or no longer used. */

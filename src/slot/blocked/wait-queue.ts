@@ -7,7 +7,9 @@
  * and clients compete only if both the key and that name match. A `keyName` is the key as a latin1 string,
  * for use in maps.
  */
+
 import { invariant } from '../../util/assert.js';
+import { unpooledCopy } from '../../util/bytes.js';
 import { toKeyName } from '../model/key-encoding.js';
 
 export interface QueuedClient {
@@ -115,7 +117,7 @@ export class WaitQueues<Client extends QueuedClient> {
     const others = this.byKey.get(name) ?? [];
     const existing = others.find((waitQueue) => waitQueue.queue === queue);
     if (existing !== undefined) return existing;
-    const waitQueue = new WaitQueue<Client>(Buffer.from(key), name, queue);
+    const waitQueue = new WaitQueue<Client>(unpooledCopy(key), name, queue);
     this.byKey.set(name, [...others, waitQueue]);
     return waitQueue;
   }

@@ -9,6 +9,7 @@
  */
 import type { Engine } from '../../storage/engine/engine.js';
 import { readAllRows } from '../../storage/engine/rows.js';
+import { copyIfSmallSlice } from '../../util/bytes.js';
 import { internalRange, parseInternalKey } from './key-encoding.js';
 
 /** The Unix time in milliseconds, as text, at which `talus salvage` or a skipped write last made the state depart from its log. */
@@ -62,5 +63,7 @@ export class InternalRecords {
 
 export async function loadInternalRecords(engine: Engine, stateId: number): Promise<InternalRecords> {
   const rows = await readAllRows(engine, internalRange(stateId));
-  return new InternalRecords(new Map(rows.map(([key, value]) => [parseInternalKey(key), value])));
+  return new InternalRecords(
+    new Map(rows.map(([key, value]) => [parseInternalKey(key), copyIfSmallSlice(value)])),
+  );
 }

@@ -26,6 +26,7 @@ import {
   UNCHANGED_HASH_WRITES_LEVEL,
 } from '../../cluster/features.js';
 import { invariant } from '../../util/assert.js';
+import { unpooledCopy } from '../../util/bytes.js';
 import type { ModuleKind } from '../../util/data-types.js';
 import type { InternalChanges } from '../model/internal-records.js';
 import { fromKeyName } from '../model/key-encoding.js';
@@ -241,7 +242,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   putInternal(name: string, value: Buffer | undefined): void {
     this.internalWrites ??= new TxnWrites();
     // Copy the value, because it may be a slice of a much larger request buffer.
-    this.internalWrites.set(name, value && Buffer.from(value));
+    this.internalWrites.set(name, value && unpooledCopy(value));
   }
 
   publish(notice: Notice): void {
