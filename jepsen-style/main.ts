@@ -77,7 +77,7 @@ function stopOnSignal(run: Run): () => void {
 }
 
 try {
-  // Exit explicitly. Otherwise Node 20 may spin forever, waiting for connections that were reset.
+  // Exit explicitly. Otherwise Node.js may spin forever, waiting for connections that were reset.
   process.exit(await main(process.argv.slice(2)));
 } catch (error) {
   console.error(error instanceof OptionError ? `${error.message}\n\n${USAGE}` : error);

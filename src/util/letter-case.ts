@@ -7,7 +7,7 @@ export function lowerCase(text: string): string {
   return text.replace(FOLDED_LETTERS, (letter) => letter.toLowerCase());
 }
 
-/** The letters that have an upper case in Unicode 15.1, which Node.js 20.12 uses. Later versions add others. */
+/** The letters that have an upper case in Unicode 15.1. Later versions add others, which would change stored data. */
 const LETTERS_WITH_UPPER_CASE = [
   'a-z\u00b5\u00df-\u0137\u013a-\u018c\u0192-\u019a\u019e-\u01a8\u01ad-\u01b9\u01bd\u01bf\u01c5-\u021f',
   '\u0223-\u0233\u023c-\u0254\u0256-\u0257\u0259\u025b-\u025c\u0260-\u0261\u0263\u0265-\u0266\u0268-\u026c',

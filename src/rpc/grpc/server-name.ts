@@ -1,6 +1,6 @@
 /**
  * Keeps IP addresses out of the TLS server name (SNI). grpc-js always sends the dialed host as the server
- * name, but RFC 6066 forbids an IP address there, and Node.js 25 and later throw on one.
+ * name, but RFC 6066 forbids an IP address there, and Node.js throws on one.
  *
  * grpc-js has no suitable option, because `grpc.ssl_target_name_override` also replaces the name that the
  * certificate is checked against. Without a server name, Node.js checks the certificate against the dialed

@@ -4,7 +4,7 @@
  * Abandoning a connection by canceling its streams is not safe. While the socket is blocked, the HTTP/2
  * implementation of Node.js queues the stream resets, and drops those whose streams are gone by the time it
  * can send. It then requests the data that such a stream had queued in an endless loop, which exhausts memory
- * (Node.js 20, `Http2Session::SendPendingData`). This can happen when a process is paused for a few seconds
+ * (`Http2Session::SendPendingData`). This can happen when a process is paused for a few seconds
  * and its peers are gone when it resumes. Destroying the socket ends the session and frees everything that it
  * holds.
  */
