@@ -1,5 +1,5 @@
 // Detects a Node.js version or an operating system that Talus does not run on.
-// This file and talus.js must parse on old versions of Node.js, so they use no recent syntax.
+// This file, talus.js and prepare.js must parse on old versions of Node.js, so they use no recent syntax.
 const { engines } = require('../package.json');
 
 const SERVER_COMMANDS = ['start', 'node', 'pm', 'init', 'join'];

@@ -4,6 +4,14 @@
 // If the development dependencies are not installed, the build tools are installed in a temporary directory, at the
 // versions in package-lock.json. A fresh clone first gets its runtime dependencies, because the compiler needs their
 // types. A failed build removes dist/, so that incomplete output is never run or packed.
+
+// npm only warns about `engines`, and the build tools would fail with errors that do not name the cause.
+const problem = require('./check-runtime.js').unsupportedRuntime(process.versions.node, process.platform, []);
+if (problem !== undefined) {
+  console.error(`talus: ${problem}`);
+  process.exit(1);
+}
+
 const { existsSync, mkdtempSync, readdirSync, rmSync, statSync } = require('node:fs');
 const { spawnSync } = require('node:child_process');
 const { tmpdir } = require('node:os');
@@ -18,6 +26,7 @@ const lastOutput = join(dist, 'board', 'index.html');
 const TOOLS = ['protobufjs', 'wabt', 'typescript', 'esbuild', 'preact', 'uplot'];
 /** npm passes its options to scripts through the environment. These options override those that would misdirect a nested install. */
 const INSTALL_OPTIONS = [
+  '--ignore-scripts',
   '--no-dry-run',
   '--no-global',
   '--no-json',
@@ -65,7 +74,7 @@ function removeOrphans() {
 function buildWithTemporaryTools() {
   const { packages } = require(join(root, 'package-lock.json'));
   if (!Object.keys(packages[''].dependencies).every(isInstalled))
-    run(['npm', 'ci', '--omit=dev', '--ignore-scripts', ...INSTALL_OPTIONS], process.env);
+    run(['npm', 'ci', '--omit=dev', ...INSTALL_OPTIONS], process.env);
   const tools = TOOLS.map((name) => `${name}@${packages[`node_modules/${name}`].version}`);
   const toolsDirectory = mkdtempSync(join(tmpdir(), 'talus-tools-'));
   const modules = join(toolsDirectory, 'node_modules');
@@ -99,5 +108,6 @@ function build(commands, env) {
 function run([program, ...args], env) {
   const { status, signal, error } = spawnSync(program, args, { cwd: root, env, stdio: ['ignore', 2, 2] });
   if (status === 0) return;
-  throw new Error(`\`${program} ${args.join(' ')}\`: ${error?.message ?? signal ?? `exit code ${status}`}`);
+  const reason = error ? error.message : signal || `exit code ${status}`;
+  throw new Error(`\`${program} ${args.join(' ')}\`: ${reason}`);
 }

@@ -16,12 +16,8 @@ jobs:
     runs-on: ubuntu-latest
     # The tests use Debian's packages, and create network namespaces and loop devices.
     container:
-      image: node:${{ matrix.node }}-bookworm
+      image: node:26-bookworm
       options: --init --privileged
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 24]
     timeout-minutes: 75
     steps:
       # The upgrade tests build released versions from the history.
@@ -34,7 +30,7 @@ jobs:
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: test-node-${{ matrix.node }}
+          name: test
           path: .out/tests
           include-hidden-files: true
 
@@ -42,7 +38,7 @@ jobs:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --privileged
     strategy:
       fail-fast: false
@@ -57,7 +53,7 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
-      - run: testkit/install.sh debian && testkit/install.sh conda
+      - run: testkit/install.sh debian && testkit/install.sh conda && testkit/install.sh releases
       - run: npm ci && npm run test:long -- --shard ${{ matrix.shard }}/${{ strategy.job-total }}
       - if: always()
         uses: actions/upload-artifact@v4

@@ -2,13 +2,13 @@
 #
 #   docker build --file deploy/docker/Dockerfile --tag talus:0.4.0 .
 
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /build
 COPY . .
 # Assemble the contents of the npm package, with the dependency versions in package-lock.json.
 RUN npm ci --omit=dev && npm pack --ignore-scripts && tar -xzf talus-*.tgz && mv node_modules package/
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 COPY --from=build /build/package /usr/local/lib/node_modules/talus
 RUN ln -s ../lib/node_modules/talus/bin/talus.js /usr/local/bin/talus && install -d -o node -g node /var/lib/talus
 

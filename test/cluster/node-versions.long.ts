@@ -1,24 +1,25 @@
 /**
  * Verifies `engines` in package.json. `talus init`, `talus join` and the admin commands must work on the
- * oldest supported Node.js, the current LTS release and the newest release. The versions come from
- * conda-forge.
+ * oldest supported Node.js and on the newest release, and older ones must be rejected. The versions come
+ * from conda-forge.
  */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, readFileSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { TALUS } from '../../testkit/admin.js';
 import { run } from '../../testkit/child.js';
 import { findCondaProgram } from '../../testkit/conda.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { NodeGroup } from '../../testkit/node-group.js';
 import { freePorts } from '../../testkit/ports.js';
 import { RespClient } from '../../testkit/resp-client.js';
 import { eventually } from '../../testkit/wait.js';
 
 const { engines } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8'));
-const OLDEST = /^>=(\d+\.\d+)\.\d+$/.exec(engines.node)![1]!;
-const VERSIONS = { oldest: `nodejs-${OLDEST}`, 'current LTS': 'nodejs-24', newest: 'nodejs-newest' };
+const OLDEST = engines.node.replace('>=', '');
+const VERSIONS = { oldest: 'nodejs-oldest', newest: 'nodejs-newest' };
 const WAIT_MS_MAX = 120_000;
 /** On a busy test machine, the first script may stall a node for longer than the default timeouts. */
 const LONG_TIMEOUTS = {
@@ -79,13 +80,25 @@ for (const [name, environment] of Object.entries(VERSIONS))
     assert.match(await metrics.text(), /^talus_peers_unreachable 0$/m);
   });
 
-test('an older Node.js gets a message that names the required version', async (context) => {
-  const found = findCondaProgram('nodejs-18', 'node');
-  if ('reasonMissing' in found) return context.skip(found.reasonMissing);
-  const { code, stderr } = await run(found.program, [TALUS, 'status']);
-  assert.equal(code, 1);
-  assert.ok(
-    stderr.startsWith(`talus: Node.js ${OLDEST}.0 or later is required, but this is Node.js 18.`),
-    stderr,
-  );
-});
+for (const major of [18, 20, 24])
+  test(`talus and npm start name the required version on Node.js ${major}`, async (context) => {
+    const found = findCondaProgram(`nodejs-${major}`, 'node');
+    if ('reasonMissing' in found) return context.skip(found.reasonMissing);
+    const message = new RegExp(
+      `^talus: Node.js ${OLDEST} or later is required, but this is Node.js ${major}\\.\\S+ \\(.*\\)\\n$`,
+    );
+    const cwd = temporaryDirectory(context);
+    for (const name of ['bin', 'package.json'])
+      cpSync(join(packageRoot(), name), join(cwd, name), { recursive: true });
+    const environment = { PATH: dirname(found.program) + delimiter + process.env.PATH };
+    // `npm ci` runs the script `prepare`.
+    for (const command of [
+      ['node', TALUS, 'status'],
+      ['npm', 'start', '--silent'],
+      ['npm', 'run', 'prepare', '--silent'],
+    ]) {
+      const { code, stdout, stderr } = await run(command[0]!, command.slice(1), { cwd, environment });
+      assert.deepEqual([code, stdout], [1, '']);
+      assert.match(stderr, message);
+    }
+  });
