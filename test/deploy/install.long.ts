@@ -3,7 +3,7 @@
  * the package's exports.
  */
 import assert from 'node:assert/strict';
-import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -27,9 +27,17 @@ await cluster.stop();
 console.log(JSON.stringify(names));
 `;
 
+/** Starts a single node with this `talus` command, and writes to it. */
+async function assertServes(directory: string, program: string, ...args: readonly string[]): Promise<void> {
+  const port = await freePorts([0, 100, 200, 400, 500, 501]);
+  const options = ['--nodes', '1', '--port', `${port}`, '--pm-port', `${port + 500}`];
+  await installation.start(directory, 'ready', program, ...args, 'start', ...options);
+  assert.equal(installation.run(directory, 'redis-cli', '-p', `${port}`, 'incr', 'visits').trim(), '1');
+}
+
 test("the README's quick start works after installing from a tarball", async () => {
   const directory = installation.ownDirectory('tarball');
-  installation.run(directory, 'npm', 'install', packInto(directory));
+  installation.npmWithoutWarning(directory, 'install', '--ignore-scripts', packInto(directory));
 
   // The RESP, cluster, peer and HTTP ports of three nodes, followed by PM's ports.
   const port = await freePorts(
@@ -59,7 +67,7 @@ test('a TypeScript program can start a cluster and query it', () => {
   const options = [
     '--strict',
     '--target',
-    'es2022',
+    'esnext',
     '--module',
     'nodenext',
     '--types',
@@ -71,16 +79,33 @@ test('a TypeScript program can start a cluster and query it', () => {
   assert.equal(installation.run(directory, process.execPath, 'out/program.js').trim(), '["default"]');
 });
 
-test('installing from a Git URL builds the package', () => {
+test('installing from a Git URL builds the package', async () => {
   const directory = installation.ownDirectory('git');
   installation.run(directory, 'npm', 'install', `git+file://${repository}`);
   assert.match(installation.run(directory, 'npx', 'talus', '--version'), /^\d+\.\d+\.\d+$/m);
+  await assertServes(directory, 'npx', 'talus');
+});
+
+test('a tarball that is built from a Git URL installs globally without a warning', async () => {
+  const directory = installation.ownDirectory('global');
+  installation.npmWithoutWarning(directory, 'pack', `git+file://${repository}`);
+  const tarball = `./${readdirSync(directory)[0]}`;
+  installation.npmWithoutWarning(directory, 'install', '--global', '--prefix=.', '--ignore-scripts', tarball);
+  await assertServes(directory, join(directory, 'bin', 'talus'));
+});
+
+// Without --install-links, npm links its temporary clone into the prefix, and then deletes the clone.
+test('a Git URL installs globally with --install-links', async () => {
+  const directory = installation.ownDirectory('global-git');
+  const options = ['--global', '--prefix', directory, '--install-links'];
+  installation.run(directory, 'npm', 'install', ...options, `git+file://${repository}`);
+  await assertServes(directory, join(directory, 'bin', 'talus'));
 });
 
 test('a checkout without development dependencies is built with a temporary compiler', () => {
   const directory = installation.ownDirectory('checkout');
   installation.run(directory, 'git', 'clone', '--quiet', repository, '.');
-  installation.run(directory, 'npm', 'ci', '--omit=dev');
+  installation.npmWithoutWarning(directory, 'ci', '--omit=dev');
   assert.match(
     installation.run(directory, process.execPath, 'bin/talus.js', '--version'),
     /^\d+\.\d+\.\d+$/m,

@@ -2,6 +2,7 @@
  * A directory in which an unprivileged user installs and runs the package, as described in the README and
  * docs/guides/install.md.
  */
+import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { chownSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -39,6 +40,11 @@ export class Installation {
   /** Runs a command and returns its output. Throws with the full output if it fails. */
   run(directory: string, command: string, ...args: readonly string[]): string {
     return runSync(command, args, this.spawnOptions(directory));
+  }
+
+  /** Runs npm, and asserts that it prints no warning. */
+  npmWithoutWarning(directory: string, ...args: readonly string[]): void {
+    assert.doesNotMatch(this.run(directory, 'sh', '-c', 'npm "$@" 2>&1', 'sh', ...args), /\bwarn/i);
   }
 
   /** Starts a command and resolves once it has printed `readyText`. `end` stops it. */
