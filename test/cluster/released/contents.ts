@@ -8,7 +8,7 @@ import { packageRoot } from '../../../src/rpc/grpc/package-root.js';
 import type { RespClient } from '../../../testkit/resp-client.js';
 
 /** The commits whose formats users may have on disk, oldest first. */
-export const RELEASES = ['1ff0f60', '859279b', '55e83d6', 'b4ca3cf'] as const;
+export const RELEASES = ['1ff0f60', '859279b', '55e83d6', 'b4ca3cf', '459a7a8'] as const;
 export type Release = (typeof RELEASES)[number];
 
 export const FIXTURES = join(packageRoot(), 'test', 'cluster', 'released');
@@ -34,7 +34,7 @@ function steps(p: string): readonly Step[] {
     writes,
     reads,
   });
-  const [first, second, third, fourth] = RELEASES;
+  const [first, second, third, fourth, fifth] = RELEASES;
   return [
     step(first, [`set ${p}text hello`, `set ${p}gone 1`, `del ${p}gone`], `get ${p}text`, `exists ${p}gone`),
     step(
@@ -134,6 +134,27 @@ function steps(p: string): readonly Step[] {
     ),
     step(fourth, [`xadd ${p}once idmp producer first * n 1`], `xrange ${p}once - +`),
     step(fourth, [], 'config get maxmemory', 'config get maxmemory-policy'),
+    // From this release on, the value log also holds values of this size.
+    step(fifth, [`set ${p}medium ${'klmnopqrst'.repeat(12)}`], `get ${p}medium`),
+    step(
+      fifth,
+      [
+        `ft.create ${p}plots prefix 1 ${p}plot: filter @n<100 schema n numeric body text area geoshape flat v vector hnsw 6 type float16 dim 2 distance_metric l2`,
+        `hset ${p}plot:1 n 1 body automobile area POINT(1\t1) v AAAA`,
+        `hset ${p}plot:2 n 2 body 東京タワー area POINT(9\t9) v BBBB`,
+        `hset ${p}plot:3 n 100 body automobile`,
+        `hset ${p}plot:2 n 3`,
+        `ft.synupdate ${p}plots vehicles car automobile`,
+      ],
+      `ft.search ${p}plots car nocontent`,
+      `ft.search ${p}plots 東京 nocontent`,
+      `ft.search ${p}plots @n:[3\t100] nocontent`,
+      `ft.search ${p}plots @area:[WITHIN\t$s] params 2 s POLYGON((0\t0,0\t2,2\t2,2\t0,0\t0)) nocontent dialect 3`,
+      `ft.search ${p}plots *=>[KNN\t1\t@v\t$q] params 2 q BBBB nocontent dialect 2`,
+    ),
+    step(fifth, [`ft.dictadd ${p}terms bridge`], `ft.dictdump ${p}terms`),
+    step(fifth, [`ft.sugadd ${p}hints hello 2 payload greeting`], `ft.sugget ${p}hints he withpayloads`),
+    step(fifth, [`eval redis.call('set',KEYS[1],math.random(1000000)) 1 ${p}scripted`], `get ${p}scripted`),
   ];
 }
 
