@@ -37,8 +37,23 @@ install_conda() {
   done
 }
 
+# Installs the libraries in each release's own lockfile. released-build.ts compiles the release and links it to them.
+install_releases() {
+  local commit prefix file
+  for commit in ${*:-$(sed -n "s/.*_RELEASE = '\(.*\)';/\1/p" released-build.ts)}; do
+    prefix=$(dirname "$PWD")/.out/releases/$commit
+    [[ -e $prefix/installed ]] && continue
+    git cat-file -e "$commit" 2>/dev/null || fail "The release $commit is not in this clone. Run: git fetch --unshallow"
+    mkdir -p "$prefix"
+    for file in package.json package-lock.json; do git show "$commit:$file" >"$prefix/$file"; done
+    npm ci --prefix "$prefix" --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error
+    touch "$prefix/installed"
+  done
+}
+
 case ${1:-} in
   debian) install_debian ;;
   conda) install_conda "${@:2}" ;;
-  *) fail 'Usage: testkit/install.sh debian | conda [NAME ...]' ;;
+  releases) install_releases "${@:2}" ;;
+  *) fail 'Usage: testkit/install.sh debian | conda [NAME ...] | releases [COMMIT ...]' ;;
 esac

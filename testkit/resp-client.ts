@@ -188,7 +188,7 @@ export function encodeRequest(args: readonly (string | Buffer)[]): Buffer {
   return Buffer.concat([`*${args.length}\r\n`, ...parts].map((part) => Buffer.from(part)));
 }
 
-function plainValue(reply: RespReply): PlainValue {
+export function plainValue(reply: RespReply): PlainValue {
   if (reply.kind === 'null') return null;
   if (reply.kind === 'array') return reply.items.map(plainValue);
   return reply.kind === 'integer' ? reply.value : reply.text;

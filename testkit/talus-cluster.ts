@@ -34,6 +34,8 @@ export interface ClusterOptions {
   readonly logDirectory?: string;
   /** The `bin/talus.js` of another build. */
   readonly program?: string;
+  /** The Node.js binary that runs `program`. All other programs use the one that runs this process. */
+  readonly runtime?: string;
 }
 
 export interface Exit {
@@ -295,7 +297,8 @@ export class TalusCluster {
 
   private spawn(name: string, args: readonly string[], ipc = false): Child {
     const { environment, useDefaultSettings, logDirectory } = this.options;
-    const child = new Child([process.execPath, ...args], {
+    const runtime = (args[0] === this.program && this.options.runtime) || process.execPath;
+    const child = new Child([runtime, ...args], {
       env: { ...(useDefaultSettings ? {} : TEST_SETTINGS), ...process.env },
       environment: { ...environment, TALUS_STOP_WITH_STDIN: '1' },
       keepStdinOpen: true,

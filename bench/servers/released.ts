@@ -1,5 +1,5 @@
 /** An earlier Talus release, built from the Git history, as a baseline for detecting regressions. */
-import { buildReleased, type ReleasedBuild } from '../../testkit/released-build.js';
+import { buildReleased, NO_RELEASES, type ReleasedBuild } from '../../testkit/released-build.js';
 import { type Servers, type System, Unavailable } from './system.js';
 import { type TalusOptions, TalusServers } from './talus.js';
 
@@ -16,7 +16,7 @@ export class ReleasedServers implements Servers {
   async system(name: string): Promise<System | undefined> {
     if (name !== this.name) return undefined;
     this.build ??= buildReleased(this.commit);
-    if (this.build === undefined) throw new Unavailable('the Git history does not contain this release');
+    if (this.build === undefined) throw new Unavailable(NO_RELEASES);
     this.servers ??= new TalusServers({ ...this.options, program: this.build.program });
     const system = await this.servers.system('talus');
     return system && { ...system, name };

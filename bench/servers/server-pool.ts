@@ -4,7 +4,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FOURTH_RELEASE, SECOND_RELEASE } from '../../testkit/released-build.js';
+import { FIFTH_RELEASE, FOURTH_RELEASE, SECOND_RELEASE } from '../../testkit/released-build.js';
 import { EtcdServers } from './etcd.js';
 import { KvrocksServers } from './kvrocks.js';
 import { ProtocolOnlyServer } from './protocol-only.js';
@@ -28,6 +28,7 @@ export class ServerPool {
     this.servers = [
       this.talus,
       new ReleasedServers('released', undefined, options),
+      new ReleasedServers('0.3.0', FIFTH_RELEASE, options),
       new ReleasedServers('0.2.0', FOURTH_RELEASE, options),
       new ReleasedServers(SECOND_RELEASE, SECOND_RELEASE, SECOND_RELEASE_DEFAULTS),
       new KvrocksServers(this.directory),

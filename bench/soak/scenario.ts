@@ -41,7 +41,6 @@ export class Scenario {
     for (const [at, [action, name]] of events.entries()) {
       await sleep(Math.max(0, msUntil((EVENTS_SHARE * (at + 1)) / events.length)));
       log(`${action} ${name}`);
-      if (action !== 'upgrade') this.load.searchedShare = 1;
       await this[action](name);
       await this.cluster.waitUntilHealthy();
       log('the cluster is healthy');

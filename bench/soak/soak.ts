@@ -10,7 +10,7 @@
  */
 import { mkdirSync } from 'node:fs';
 import { removeDirectory, temporaryDirectory } from '../../testkit/directories.js';
-import { buildReleased, FOURTH_RELEASE, NO_HISTORY } from '../../testkit/released-build.js';
+import { buildReleased, NO_RELEASES, PREVIOUS_RELEASE } from '../../testkit/released-build.js';
 import { Report, type Verdict } from '../report.js';
 import { Cluster } from './cluster.js';
 import { parseSoakOptions } from './options.js';
@@ -24,9 +24,9 @@ const OVERTIME_SECONDS_MAX = 2 * 3600;
 export async function runSoak(args: readonly string[]): Promise<Verdict> {
   const options = parseSoakOptions(args);
   const report = new Report('soak');
-  const released = buildReleased(FOURTH_RELEASE);
+  const released = buildReleased(PREVIOUS_RELEASE);
   if (released === undefined) {
-    report.skipped(NO_HISTORY);
+    report.skipped(NO_RELEASES);
     return report.finish();
   }
   process.once('exit', () => {

@@ -30,8 +30,6 @@ export class Workload {
   readonly jobs: JobLedger;
   readonly wrongReads: Tally;
   readonly wrongSearches: Tally;
-  /** The share of the documents' updates that are checked by searches. An index of 0.2.0 cannot sustain more. */
-  searchedShare = 0.1;
   searches = 0;
   scheduled = 0;
   completed = 0;
@@ -126,7 +124,7 @@ export class Workload {
     const [dataset, client] = [this.datasets[table], redis[table]];
     return dataset.withKey(this.random.below(dataset.ledger.keys), async (key) => {
       const search = async (value: string | null): Promise<void> => {
-        if (table !== 'products' || this.random.float() >= this.searchedShare) return;
+        if (table !== 'products') return;
         await checkDocument(client, key, value, this.wrongSearches);
         this.searches++;
       };

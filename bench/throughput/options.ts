@@ -13,6 +13,7 @@ export const BASELINES = [
   'released',
   '859279b',
   '0.2.0',
+  '0.3.0',
   'kvrocks',
 ] as const;
 

@@ -1,4 +1,4 @@
-/** Restores the backups that each released version writes, and backs up its nodes as during an upgrade. */
+/** Restores the backups that each released version writes, and continues them with this build. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import test from 'node:test';
@@ -11,18 +11,21 @@ import { temporaryDirectory } from '../../testkit/directories.js';
 import { realEnv } from '../../testkit/real-env.js';
 import {
   buildReleased,
+  FIFTH_RELEASE,
   FOURTH_RELEASE,
-  NO_HISTORY,
+  NO_RELEASES,
+  PREVIOUS_RELEASE,
   SECOND_RELEASE,
   THIRD_RELEASE,
 } from '../../testkit/released-build.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { startUpgraded } from '../cluster/rolling-upgrade.js';
 import { Bank, checkBank, withRestoredCluster } from './bank.js';
 
-for (const release of [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE])
+for (const release of [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE])
   test(`the backups of ${release} restore, even those before a change of layout`, async (context) => {
     const build = buildReleased(release);
-    if (build === undefined) return context.skip(NO_HISTORY);
+    if (build === undefined) return context.skip(NO_RELEASES);
     const { program } = build;
     const cluster = await TalusCluster.start({ nodes: 1, args: SEVERAL_SLOTS, program });
     let cleanUp = async (): Promise<void> => {};
@@ -54,13 +57,13 @@ for (const release of [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE])
         ]);
         assert.equal(replyText(replies[1]), word);
       });
-    const writer = await cluster.connect();
     const write = async (table: string, word: string): Promise<void> => {
+      const writer = await cluster.connect();
       await writer.query('SELECT', table);
-      await writer.query('SET', 'word', word);
+      await writer.query('SET', 'word', word).finally(() => writer.close());
     };
     await admin(program, 'table', 'create', 'orders', '--slots', '12');
-    const bank = await Bank.open([cluster.port], 2000);
+    let bank = await Bank.open([cluster.port], 2000);
     cleanUp = () => bank.close();
     await sleep(1000);
     await write('orders', 'first');
@@ -78,13 +81,19 @@ for (const release of [SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE])
     // `--tables` does not work in the second release.
     await backUp(program, ...(release === SECOND_RELEASE ? [] : ['--tables', 'users']));
     await check([], early, 'default', 'fourth');
+    // Only the previous release runs together with this build, as during a rolling upgrade.
+    if (release !== PREVIOUS_RELEASE) {
+      await bank.close();
+      assert.deepEqual(await cluster.halt(), []);
+      await startUpgraded(cluster, cluster.names);
+      bank = await Bank.open([cluster.port], 2000);
+    }
     await backUp(TALUS);
-    await admin(program, 'slot', 'split', 'default', '0', '--wait');
+    await admin(release === PREVIOUS_RELEASE ? program : TALUS, 'slot', 'split', 'default', '0', '--wait');
     await write('default', 'fifth');
     const late = bank.acknowledged;
     await backUp(TALUS);
     await bank.close();
-    writer.close();
     const { backups, tables } = JSON.parse(await talusOutput('backup', 'list', location, '--json'));
     assert.deepEqual([backups.length, tables.flatMap(({ gaps }: { gaps: [] }) => gaps)], [6, []]);
     await check(['--to', first], early, 'orders', 'first');

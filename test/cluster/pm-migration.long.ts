@@ -1,7 +1,7 @@
 /**
  * Migrates PM's metadata in a running cluster with the commands from docs/guides/deploy.md, while clients
  * write through all nodes. The cluster starts on the second release with a separate PM process and is
- * upgraded node by node. Its PM then moves into the nodes, to etcd, and back into the nodes.
+ * stopped for the upgrade. Its PM then moves into the nodes, to etcd, and back into the nodes.
  */
 import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ import type { Outcome } from '../../testkit/child.js';
 import { startEtcd } from '../../testkit/etcd.js';
 import { freePorts } from '../../testkit/ports.js';
 import { isAlive } from '../../testkit/processes.js';
-import { buildReleased, NO_HISTORY, SECOND_RELEASE } from '../../testkit/released-build.js';
+import { buildReleased, NO_RELEASES, SECOND_RELEASE } from '../../testkit/released-build.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 
@@ -63,10 +63,11 @@ class Scenario {
     return stdout;
   }
 
-  async restart(nodes: readonly number[]): Promise<void> {
+  async restart(nodes: readonly number[], whileStopped?: () => Promise<void>): Promise<void> {
     this.isRestarting = true;
     this.restarts++;
     await Promise.all(nodes.map((node) => this.cluster.kill(`node-${node}`, 'SIGTERM')));
+    await whileStopped?.();
     for (const node of nodes) this.cluster.startAgain(`node-${node}`, TALUS);
     for (const node of nodes) await within(`node-${node} is ready`, () => this.cluster.isReady(node));
     await this.progress();
@@ -124,17 +125,18 @@ async function upgrade(scenario: Scenario): Promise<void> {
   const rejection = async (): Promise<string> =>
     (await scenario.talus(cluster.pmAddress, ...TO_NODES)).stderr;
   assert.match(await rejection(), /PM runs an earlier version/);
-  await scenario.cluster.kill('pm-1', 'SIGTERM');
-  cluster.startAgain('pm-1', TALUS);
-  await within('the older nodes are named', async () => {
-    assert.match(await rejection(), /older release \(node-\d, node-\d, node-\d\)/);
-    return true;
+  await scenario.restart(NODES, async () => {
+    await cluster.kill('pm-1', 'SIGTERM');
+    cluster.startAgain('pm-1', TALUS);
+    await within('the older nodes are named', async () => {
+      assert.match(await rejection(), /older release \(node-\d, node-\d, node-\d\)/);
+      return true;
+    });
+    for (const node of NODES) {
+      const lines = `\nmanager: true\nmanager-port: ${scenario.managerPort(node)}\n`;
+      appendFileSync(join(cluster.nodeDirectory(node), 'node.yaml'), lines);
+    }
   });
-  for (const node of NODES) {
-    const lines = `\nmanager: true\nmanager-port: ${scenario.managerPort(node)}\n`;
-    appendFileSync(join(cluster.dataDir, `node-${node}`, 'node.yaml'), lines);
-    await scenario.restart([node]);
-  }
 }
 
 async function migrateToNodes(scenario: Scenario, releasedProgram: string): Promise<void> {
@@ -199,7 +201,7 @@ async function migrateToEtcd(scenario: Scenario, etcd: string): Promise<string> 
 
 test('a released cluster is upgraded and its PM is migrated into the nodes, to etcd and back, while clients write', async (context) => {
   const released = buildReleased(SECOND_RELEASE);
-  if (released === undefined) return context.skip(NO_HISTORY);
+  if (released === undefined) return context.skip(NO_RELEASES);
   context.after(() => released.remove());
   const etcd = await startEtcd(context);
   const cluster = await TalusCluster.start({ program: released.program, args: ['--slots', '4'] });

@@ -1,15 +1,14 @@
-/**
- * Helpers for the rolling upgrade tests: clients that write through every node, and the replacement of one
- * process.
- */
+/** Helpers for the upgrade tests: clients that write through every node, and the replacement of processes. */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { readTopology } from '../../src/node/topology/topology-file.js';
+import { nodeFiles } from '../../src/storage/node-files.js';
+import { TALUS } from '../../testkit/admin.js';
 import type { RespClient } from '../../testkit/resp-client.js';
 import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
 import { eventually } from '../../testkit/wait.js';
 
-export const WAIT_MS = 60_000;
 /** Without pauses, the writers would starve a starting process of CPU time on a small machine. */
 const PAUSE_MS = 10;
 const RECONNECT_MS = 100;
@@ -56,7 +55,7 @@ export async function startUnderLoad(
   options: ClusterOptions,
 ): Promise<{ readonly cluster: TalusCluster; readonly writers: readonly Writer[] }> {
   const cluster = await TalusCluster.start(options);
-  const writers = Array.from({ length: cluster.nodes }, (_, at) => new Writer(cluster, at + 1));
+  const writers = cluster.numbers.map((node) => new Writer(cluster, node));
   context.after(async () => {
     await Promise.all(writers.map((writer) => writer.stop()));
     await cluster.stop();
@@ -64,17 +63,46 @@ export async function startUnderLoad(
   return { cluster, writers };
 }
 
+/** Waits until each writer has had another 100 writes acknowledged. */
+export async function awaitWrites(writers: readonly Writer[]): Promise<void> {
+  const before = writers.map(({ members }) => members.size);
+  await eventually('enough acknowledged writes', () =>
+    writers.every(({ members }, at) => members.size > before[at]! + 100),
+  );
+}
+
+export async function featureLevelOf(cluster: TalusCluster): Promise<number | undefined> {
+  return (await readTopology(nodeFiles(cluster.nodeDirectory(1))))?.featureLevel;
+}
+
+/** Starts stopped processes with the current build, and waits until the nodes among them are ready. */
+export async function startUpgraded(cluster: TalusCluster, names: readonly string[]): Promise<void> {
+  await Promise.all(names.map((name) => start(cluster, name, TALUS)));
+}
+
 export async function replace(cluster: TalusCluster, name: string, program: string): Promise<void> {
   await cluster.kill(name, 'SIGTERM');
+  await start(cluster, name, program);
+}
+
+async function start(cluster: TalusCluster, name: string, program: string): Promise<void> {
   const child = cluster.startAgain(name, program);
   if (!name.startsWith('node')) return;
   const node = Number(name.slice('node-'.length));
   await child.waitFor(() => cluster.isReady(node));
 }
 
+/** Runs `talus verify` on all tables, and returns its summary. */
+export async function assertReplicasEqual(cluster: TalusCluster): Promise<string> {
+  const { code, stdout, stderr } = await cluster.talus('verify');
+  assert.equal(code, 0, stdout + stderr);
+  assert.match(stdout, /^checked [1-9]\d* slots, .*: all replicas are consistent\n$/);
+  return stdout.trim();
+}
+
 /** Stops the writers and checks that every acknowledged write is present. Closes `client`. */
 export async function assertNothingLost(writers: readonly Writer[], client: RespClient): Promise<void> {
-  await eventually('enough acknowledged writes', () => writers.every(({ members }) => members.size > 100));
+  await awaitWrites(writers);
   for (const writer of writers) await writer.stop();
   const found = new Set<string>();
   for (let key = 0; key < 7; key++)

@@ -1,18 +1,17 @@
-/** Tests what FT.INFO reports about an index of version 0.2.0 while the cluster is being upgraded. */
+/** Tests what FT.INFO reports about an index of version 0.2.0 when the stopped cluster starts with this build. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { TALUS } from '../../testkit/admin.js';
-import { buildReleased, FOURTH_RELEASE, NO_HISTORY } from '../../testkit/released-build.js';
+import { buildReleased, FOURTH_RELEASE, NO_RELEASES } from '../../testkit/released-build.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { eventually } from '../../testkit/wait.js';
-import { replace } from './rolling-upgrade.js';
+import { startUpgraded } from './rolling-upgrade.js';
 
 const SLOTS = 4;
 const released = buildReleased(FOURTH_RELEASE);
 after(() => released?.remove());
 
-test('legacy_slots counts the slots that old nodes lead, and is 0 only after the rebuild', async (context) => {
-  if (released === undefined) return context.skip(NO_HISTORY);
+test('legacy_slots counts the slots with an old index, and is 0 only after the rebuild', async (context) => {
+  if (released === undefined) return context.skip(NO_RELEASES);
   const cluster = await TalusCluster.start({ program: released.program, args: ['--slots', `${SLOTS}`] });
   context.after(() => cluster.stop());
   const query = async (...args: string[]): Promise<unknown> => {
@@ -27,8 +26,9 @@ test('legacy_slots counts the slots that old nodes lead, and is 0 only after the
   assert.equal(await query('FT.CREATE', 'docs', 'SCHEMA', 'tag', 'TAG'), 'OK');
   assert.equal(await query('HSET', 'doc', 'tag', 'x'), 1);
 
-  // Node 1 hands its leaderships to the old nodes when it stops, and gets back at most its share.
-  for (const name of ['pm-1', 'node-1']) await replace(cluster, name, TALUS);
+  assert.deepEqual(await cluster.halt(), []);
+  // The cluster stays at the old feature level until node 3 is back.
+  await startUpgraded(cluster, ['pm-1', 'node-1', 'node-2']);
   let count: unknown;
   await eventually('FT.INFO succeeds', async () => {
     count = await legacySlots();
@@ -36,6 +36,7 @@ test('legacy_slots counts the slots that old nodes lead, and is 0 only after the
   });
   assert.equal(count, SLOTS);
 
-  for (const name of ['node-2', 'node-3']) await replace(cluster, name, TALUS);
+  await startUpgraded(cluster, ['node-3']);
   await eventually('the index is rebuilt', async () => (await legacySlots()) === 0);
+  assert.deepEqual(await query('FT.SEARCH', 'docs', '@tag:{x}', 'NOCONTENT'), [1, 'doc']);
 });

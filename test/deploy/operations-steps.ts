@@ -32,7 +32,8 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'SAVE, BGSAVE and RDB files': 'cluster/maintenance.long.ts',
   'Check compatibility': 'conformance',
   'Versions and feature levels': 'cluster/upgrade-first-release.long.ts',
-  Downgrading: 'cluster/upgrade-first-release.long.ts',
+  'Upgrade from an older version': 'cluster/upgrade-first-release.long.ts',
+  Downgrading: 'cluster/upgrade.long.ts',
   'Access control': 'cluster/passwords-and-tokens.long.ts',
   'Run several nodes on a machine': 'cli/local-nodes.long.ts',
   'Search indexes': 'import-export/indexes.long.ts',
@@ -411,7 +412,7 @@ const MAINTENANCE = [
     quote('npx talus compact --node', { prints: /node-1: .* after/ }),
   ),
   ...section('Stop and restart a node', stop('node-1'), readGreeting(2), startNode(1, INIT), awaitHealthy()),
-  // cluster/upgrade-first-release.long.ts changes the version as well.
+  // cluster/upgrade.long.ts changes the version as well.
   ...section(
     'Rolling upgrade',
     [2, 3].flatMap((machine) => [stop(`node-${machine}`), startNode(machine), awaitHealthy()]),

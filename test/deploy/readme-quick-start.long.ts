@@ -4,7 +4,7 @@
  */
 import test from 'node:test';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
-import { buildReleased, NO_HISTORY } from '../../testkit/released-build.js';
+import { buildReleased, NO_RELEASES } from '../../testkit/released-build.js';
 import { runIsolated } from './machines.js';
 
 const PROGRAM = new URL('first-screen-main.js', import.meta.url);
@@ -20,7 +20,7 @@ test('npm start opens the data directory of a released version and keeps its PM 
   skip,
 }, (context) => {
   const released = buildReleased();
-  if (released === undefined) return context.skip(NO_HISTORY);
+  if (released === undefined) return context.skip(NO_RELEASES);
   context.after(released.remove);
   runIsolated(PROGRAM, released.program);
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { buildReleased, FOURTH_RELEASE, NO_HISTORY } from '../../testkit/released-build.js';
+import { buildReleased, NO_RELEASES, PREVIOUS_RELEASE } from '../../testkit/released-build.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { listCommandLines } from '../formats/command-lines.js';
 
@@ -76,8 +76,8 @@ async function listNames(program: string): Promise<Record<string, readonly strin
 }
 
 test('every name of the previous release still exists', async (context) => {
-  const released = buildReleased(FOURTH_RELEASE);
-  if (released === undefined) return context.skip(NO_HISTORY);
+  const released = buildReleased(PREVIOUS_RELEASE);
+  if (released === undefined) return context.skip(NO_RELEASES);
   const before = await listNames(released.program).finally(() => released.remove());
   const now = await listNames(join(packageRoot(), 'bin', 'talus.js'));
   for (const [kind, names] of Object.entries(before))
