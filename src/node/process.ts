@@ -35,7 +35,7 @@ import { isCorruption } from '../storage/corruption.js';
 import { DiskFull } from '../storage/disk-full.js';
 import { CRITICAL_FRACTION } from '../storage/disk-space.js';
 import { nodeFiles } from '../storage/node-files.js';
-import { inlineBufferGlobal } from '../util/bytes.js';
+import { configureBuffers } from '../util/bytes.js';
 import { ActivityReader } from './admin/activity.js';
 import { diskStats } from './admin/disk-stats.js';
 import { startNodeHttp } from './admin/http.js';
@@ -235,7 +235,7 @@ class NodeProcess {
     this.ports = resolvePorts(config);
     limitAccounts(env.memory, config, memoryLimits());
     chargeScriptsTo(env.memory);
-    inlineBufferGlobal();
+    configureBuffers();
     seedNameHashes(env.random.u32());
     this.clientMemory = new ClientMemory(env);
     this.security = loadSecurityFromSettings(config);

@@ -48,8 +48,13 @@ export function writeVarint32(value: number, out: Uint8Array, start: number): nu
   return at + 1;
 }
 
-/** Node.js defines the global `Buffer` with a getter, which V8 calls on every use. This makes it a plain property. */
-export function inlineBufferGlobal(): void {
+/** A small buffer that is kept, such as an argument of a blocked command, pins a whole slab of Node.js' pool. */
+const POOL_SLAB_BYTES = 8192;
+
+/** Must be called at the start of each thread that serves requests. */
+export function configureBuffers(): void {
+  Buffer.poolSize = POOL_SLAB_BYTES;
+  // Node.js defines the global `Buffer` with a getter, which V8 calls on every use.
   Object.defineProperty(globalThis, 'Buffer', { value: Buffer, writable: true });
 }
 
@@ -311,7 +316,7 @@ export class ByteReader {
 
 /**
  * Copies `bytes` if it is a slice that would keep a much larger buffer alive, such as an entire log entry.
- * The copy is allocated outside Node's buffer pool, where it would pin an 8 KiB slab of otherwise short-lived
+ * The copy is allocated outside Node's buffer pool, where it would pin a slab of otherwise short-lived
  * data.
  */
 export function copyIfSmallSlice(bytes: Buffer): Buffer {
@@ -329,7 +334,7 @@ let slab = new ArrayBuffer(0);
 let slabUsed = SLAB_BYTES;
 
 /**
- * Like `Buffer.allocUnsafe`, for a buffer that is discarded soon. It shares a larger slab than Node.js' 8 KiB
+ * Like `Buffer.allocUnsafe`, for a buffer that is discarded soon. It shares a larger slab than Node.js'
  * pool, which values of a kilobyte would exhaust after a few calls. A buffer that is kept keeps its slab alive.
  */
 export function allocateShortLived(bytes: number): Buffer {

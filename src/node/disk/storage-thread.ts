@@ -14,7 +14,7 @@ import { openReopeningEngine } from '../../storage/engine/reopening-engine.js';
 import type { InlinePolicy } from '../../storage/file-reader.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { EngineServer, type Host } from '../../storage/thread/engine-server.js';
-import { inlineBufferGlobal } from '../../util/bytes.js';
+import { configureBuffers } from '../../util/bytes.js';
 import { inlinePolicy, openEngineStack } from './engine-stack.js';
 import { SCRATCH_DIRECTORY, type StorageThreadData } from './storage-thread-data.js';
 
@@ -44,7 +44,7 @@ function openDatabase({ log }: Env, host: Host, readInline: InlinePolicy, suspec
   });
 }
 
-inlineBufferGlobal();
+configureBuffers();
 new EngineServer(parentPort!, async (host) => {
   const env = systemEnv(host.log);
   const files = { ...nodeFiles(dataDir), remove: host.removeFile };
