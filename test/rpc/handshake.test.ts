@@ -1,10 +1,12 @@
 /** Tests which peers the handshake rejects, and with which status. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client, type Metadata, type ServiceError, status } from '@grpc/grpc-js';
+import { Client, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { peerMethods } from '../../src/rpc/transport/frames.js';
-import { PEER_PROTOCOL_VERSION, writeHello } from '../../src/rpc/transport/handshake.js';
+import { PEER_PROTOCOL_VERSION, validateHelloReply, writeHello } from '../../src/rpc/transport/handshake.js';
+import { KnownBoots } from '../../src/rpc/transport/known-boots.js';
 import { TcpProxy } from '../../testkit/tcp-proxy.js';
 import { until } from '../../testkit/wait.js';
 import { downs, startNode, type TestNode, textsOf, ups } from './loopback.js';
@@ -60,6 +62,39 @@ test(
     const garbled = helloOf(token, 'test', 2);
     garbled.set('talus-connection', 'nonsense');
     assert.deepEqual(await rejection(garbled), [status.FAILED_PRECONDITION, 'malformed hello']);
+  },
+);
+
+test(
+  'a peer that states no feature level is accepted only if all nodes have reached level 8',
+  limit,
+  async (t) => {
+    const [one, two] = [await startNode(1), await startNode(2)];
+    t.after(() => Promise.all([one.close(), two.close()]));
+    const { set } = Metadata.prototype;
+    t.mock.method(Metadata.prototype, 'set', function (this: Metadata, key: string, value: string) {
+      if (key !== 'talus-feature-level') set.call(this, key, value);
+    });
+    for (const publishedLevel of [undefined, 7]) {
+      two.transport.setPeers([], [], [], publishedLevel);
+      const { code, details } = await outcomeOf(two, helloOf({}, 'test', 1));
+      assert.equal(code, status.FAILED_PRECONDITION);
+      assert.match(
+        details,
+        /^node 1 or another node runs a version of Talus older than 0\.3\.0: upgrade all/,
+      );
+    }
+    const reply = validateHelloReply(
+      helloOf({}, 'test', 2),
+      { clusterId: 'test', nodeId: 1 },
+      2,
+      new KnownBoots(() => undefined),
+      7,
+    );
+    assert.match(String(reply), /^node 2 or another node runs a version of Talus older than 0\.3\.0/);
+    two.transport.setPeers([], [], [], 8);
+    one.transport.setPeers([two.address], [], [], 8);
+    await until(() => ups(one) === 1);
   },
 );
 

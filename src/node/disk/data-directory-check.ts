@@ -98,13 +98,9 @@ export async function checkDataDirectory(
   const topology = await readTopologyIfIntact(files);
   await rejectClone(config, identity, topology, address, clientOptions);
   const registrationKey = registration?.key ?? '';
-  // Include the feature level, which is the newest cluster version that this release supports. Without it,
-  // the whole cluster would fall back to level 1 until the node registers.
   const request = { registrationKey, ...identity, address, boot, featureLevel: FEATURE_LEVEL };
-  const reason = await checkRegistration(clientOptions, {
-    ...request,
-    ...(topology && countersOf(topology)),
-  });
+  const counters = topology && countersOf(topology);
+  const reason = await checkRegistration(clientOptions, { ...request, ...counters }, topology);
   if (reason === undefined) return directoryInfo;
   throw new Error(
     `the placement manager rejected data-dir ${dataDir} (node id ${identity.nodeId} of cluster ${identity.clusterId}): ${reason}`,

@@ -44,9 +44,9 @@ export class Peers {
     return this.transport?.unsentBytes(to, stream) ?? 0;
   }
 
-  topologyChanged({ topology: { nodes, removedNodeIds } }: TopologyView): void {
+  topologyChanged({ topology: { nodes, removedNodeIds, featureLevel } }: TopologyView): void {
     const members = nodes.map(({ nodeId }) => nodeId);
-    this.transport?.setPeers(peerAddresses(nodes, this.nodeId), removedNodeIds, members);
+    this.transport?.setPeers(peerAddresses(nodes, this.nodeId), removedNodeIds, members, featureLevel);
   }
 
   interrupt(): void {

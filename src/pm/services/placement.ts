@@ -12,7 +12,8 @@
 import type { ServerDuplexStream, UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
 import type { BackupReport } from '../../cluster/backup-health.js';
-import { FIRST_LEVEL } from '../../cluster/features.js';
+import { FEATURE_LEVEL } from '../../cluster/features.js';
+import { describeUnsupportedPeer, isSupportedPeer } from '../../cluster/peer-support.js';
 import type { Topology, TransferOrder } from '../../cluster/topology.js';
 import {
   type ChangeTableLimitRequest,
@@ -25,6 +26,7 @@ import {
   type OpenDatabaseRequest,
   type OpenDatabaseResponse,
   type RegisterRequest,
+  type RegisterResponse,
   type SessionRequest,
   type SessionResponse,
 } from '../../rpc/placement/placement-wire.js';
@@ -55,22 +57,9 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
   const { manager, calls } = options;
   const topologies = new TopologyMessages();
   return {
-    Register: calls.unary('Register', { isRead: false }, async (request: RegisterRequest) => {
-      if (!request.address)
-        throw new PmError('INVALID_ARGUMENT', 'address: expected the address on which the node listens');
-      const registration = {
-        registrationKey: request.registrationKey,
-        nodeId: request.nodeId,
-        clusterId: request.clusterId,
-        address: decodeNodeAddress(request.address),
-        ...(request.boot && { boot: decodeBoot(request.boot) }),
-        featureLevel: request.featureLevel || FIRST_LEVEL,
-        counters: { epoch: request.epoch ?? 0, nextGroupId: request.nextGroupId ?? 0 },
-        ...(request.pmAddresses && { pmAddresses: request.pmAddresses }),
-      };
-      await options.cloneGuard.rejectClone(manager.state(), registration);
-      return manager.register(registration);
-    }),
+    Register: calls.unary('Register', { isRead: false }, (request: RegisterRequest) =>
+      register(request, options),
+    ),
     OpenDatabase: calls.unary(
       'OpenDatabase',
       { isRead: false },
@@ -114,18 +103,36 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
   };
 }
 
+async function register(
+  request: RegisterRequest,
+  { manager, cloneGuard }: PlacementOptions,
+): Promise<RegisterResponse> {
+  if (!request.address)
+    throw new PmError('INVALID_ARGUMENT', 'address: expected the address on which the node listens');
+  if (!isSupportedPeer(request.featureLevel))
+    throw new PmError('FAILED_PRECONDITION', describeUnsupportedPeer(`node ${request.address.name}`));
+  const registration = {
+    registrationKey: request.registrationKey,
+    nodeId: request.nodeId,
+    clusterId: request.clusterId,
+    address: decodeNodeAddress(request.address),
+    ...(request.boot && { boot: decodeBoot(request.boot) }),
+    featureLevel: request.featureLevel,
+    counters: { epoch: request.epoch ?? 0, nextGroupId: request.nextGroupId ?? 0 },
+    ...(request.pmAddresses && { pmAddresses: request.pmAddresses }),
+  };
+  await cloneGuard.rejectClone(manager.state(), registration);
+  return { ...(await manager.register(registration)), featureLevel: FEATURE_LEVEL };
+}
+
 class StreamSession implements NodeSession {
   nodeId = 0;
   /** True while the manager has this session open, which begins when it accepts the node's `hello`. */
   private attached = false;
   private ended = false;
   private pendingTopology: Topology | undefined;
-  /**
-   * The base for the next delta. Undefined if no topology has been sent yet, or if the node does not accept
-   * deltas.
-   */
+  /** The base for the next delta. */
   private lastSentTopology: Topology | undefined;
-  private acceptsDeltas = false;
   private lastSentLeaderless = false;
   /** The `receivedMs` of the newest backup report that the node is known to have. */
   private backupReceivedMs = 0;
@@ -152,7 +159,7 @@ class StreamSession implements NodeSession {
       return;
     }
     this.write(this.messages.messageFor(this.lastSentTopology, topology));
-    if (this.acceptsDeltas) this.lastSentTopology = topology;
+    this.lastSentTopology = topology;
   }
 
   sendTransfers(orders: readonly TransferOrder[]): void {
@@ -208,7 +215,6 @@ class StreamSession implements NodeSession {
     if (leader !== undefined)
       throw new PmError('UNAVAILABLE', `this PM is not the leader; the leader is at ${leader}`, leader);
     this.nodeId = hello.nodeId;
-    this.acceptsDeltas = hello.takesChanges;
     this.options.manager.openSession(this, hello.clusterId, hello.registrationKey);
     this.attached = true;
   }

@@ -16,6 +16,7 @@ import { type ClientDuplexStream, type ServiceDefinition, type ServiceError, sta
 import type { Activity } from '../../cluster/activity.js';
 import type { BackupReport } from '../../cluster/backup-health.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
+import { describeUnsupportedPeer, isSupportedPeer } from '../../cluster/peer-support.js';
 import type { TableLimitChange } from '../../cluster/table-limit.js';
 import {
   type Boot,
@@ -150,6 +151,8 @@ export class GrpcPlacementClient implements PlacementClient {
   private reported = new ReportDeltaEncoder();
   /** The latest topology received in this session. */
   private topology: Topology | undefined;
+  /** The feature level that the PM of this session has stated. */
+  private pmLevel = 0;
 
   constructor(private readonly options: PlacementClientOptions) {
     this.identity = options.identity;
@@ -295,6 +298,7 @@ export class GrpcPlacementClient implements PlacementClient {
     const deadlineMs = env.wallMs() + CALL_TIMEOUT_MS;
     const response = await channel.unary<RegisterResponse>('Register', request, deadlineMs);
     if (this.closed) return;
+    this.pmLevel = response.featureLevel;
     const identity = { clusterId: response.clusterId, nodeId: toSmi(response.nodeId) };
     if (this.identity === undefined) await this.handlers!.onRegistered(identity);
     this.identity = identity;
@@ -334,6 +338,8 @@ export class GrpcPlacementClient implements PlacementClient {
   private handleMessage(message: SessionResponse): void {
     const topology = this.computeTopology(message);
     if (topology) {
+      if (!isSupportedPeer(this.pmLevel, topology.featureLevel))
+        return this.fail(this.address, new Error(describeUnsupportedPeer('PM or some node')));
       this.topology = topology;
       this.handlers!.onTopology(topology);
       this.markSessionUp();

@@ -3,7 +3,10 @@
  * whether the directory really belongs to this node. If no PM responds, the node starts anyway. A node that
  * may bootstrap a new cluster also asks whether one already exists.
  */
+
 import { status } from '@grpc/grpc-js';
+import { describeUnsupportedPeer, isSupportedPeer } from '../../cluster/peer-support.js';
+import type { Topology } from '../../cluster/topology.js';
 import type { Env } from '../../runtime/env.js';
 import { GrpcClient, grpcErrorMessage } from '../grpc/grpc-client.js';
 import type { Security } from '../security/credentials.js';
@@ -17,18 +20,27 @@ import {
 /** All addresses are queried in parallel. Startup waits at most this long for the first response. */
 const CALL_TIMEOUT_MS = 1500;
 
-/** Returns PM's reason for rejecting the data directory, or undefined if PM accepts it or no PM responds. */
+/**
+ * Returns PM's reason for rejecting the data directory, or undefined if PM accepts it or no PM responds. A node that is
+ * upgraded in a cluster that is too old is rejected too, while its previous release can still read the directory.
+ */
 export async function checkRegistration(
   options: { readonly addresses: readonly string[]; readonly security: Security; readonly env: Env },
   request: RegisterRequest,
+  topology: Topology | undefined,
 ): Promise<string | undefined> {
   const { addresses, security, env } = options;
   const service = placementService();
   const registerAt = async (address: string): Promise<string | undefined> => {
     const client = new GrpcClient(service, address, security);
     try {
-      await client.unary<RegisterResponse>('Register', request, env.wallMs() + CALL_TIMEOUT_MS);
-      return undefined;
+      const { featureLevel } = await client.unary<RegisterResponse>(
+        'Register',
+        request,
+        env.wallMs() + CALL_TIMEOUT_MS,
+      );
+      const isSupported = topology === undefined || isSupportedPeer(featureLevel, topology.featureLevel);
+      return isSupported ? undefined : describeUnsupportedPeer('PM or some node');
     } catch (error) {
       if (isRegistrationRejected(error)) return grpcErrorMessage(error);
       throw error;

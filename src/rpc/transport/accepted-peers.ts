@@ -42,6 +42,8 @@ export interface AcceptedPeersOptions {
    * directory.
    */
   readonly boots: KnownBoots;
+  /** Returns the feature level in the topology (`cluster/peer-support.ts`). */
+  readonly publishedLevel: () => number | undefined;
   readonly runMarks: RunMarks | undefined;
   /** Called with the Hello of each new connection, before any of its frames are delivered. */
   readonly onHello: (hello: Hello) => void;
@@ -76,8 +78,8 @@ export class AcceptedPeers {
     // An error event without a listener would be thrown. The end of the call is detected through its other
     // events.
     call.on('error', () => {});
-    const { identity, security, boots } = this.options;
-    const checked = validateCallerHello(call.metadata, identity, security, boots);
+    const { identity, security, boots, publishedLevel } = this.options;
+    const checked = validateCallerHello(call.metadata, identity, security, boots, publishedLevel());
     if (checked.kind === 'rejected') {
       this.options.env.log.warn('rejected incoming peer call', {
         from: call.getPeer(),
@@ -195,20 +197,13 @@ class AcceptedConnection {
 
   /**
    * Sends this node's latest *run mark*, a version number of its data directory. The peer echoes the mark in
-   * later handshakes, which lets this node detect that its disk was rolled back (`run-marks.ts`). Peers that
-   * announce no address run a release that does not support run marks. The mark is skipped while the stream
-   * is blocked, because the next one supersedes it.
+   * later handshakes, which lets this node detect that its disk was rolled back (`run-marks.ts`). The mark is
+   * skipped while the stream is blocked, because the next one supersedes it.
    */
   sendRunMark(): void {
     const mark = this.options.runMarks?.own;
     const call = this.calls.get('Control');
-    if (
-      mark === undefined ||
-      call === undefined ||
-      this.hello.location === undefined ||
-      call.writableNeedDrain
-    )
-      return;
+    if (mark === undefined || call === undefined || call.writableNeedDrain) return;
     call.write([Buffer.from(formatRunMark(mark))]);
   }
 

@@ -45,6 +45,8 @@ export interface DialedPeerOptions {
    * directory.
    */
   readonly boots: KnownBoots;
+  /** Returns the feature level in the topology (`cluster/peer-support.ts`). */
+  readonly publishedLevel: () => number | undefined;
   readonly hostNames: Pick<DnsCache, 'resolve'>;
   /**
    * Stores the peer's *run marks*, the version numbers of its data directory, which arrive as responses on
@@ -296,14 +298,14 @@ class Connection {
     id: ConnectionId,
     responseKind?: StreamKind,
   ): PeerStream {
-    const { identity, security, boots, runMarks } = this.options;
+    const { identity, security, boots, runMarks, publishedLevel } = this.options;
     const { nodeId } = this.address;
     const { path, requestSerialize, responseDeserialize } = peerMethods[name];
     const hello = writeHello(security.callMetadata(), identity, id, nodeId, runMarks?.lastSeen(nodeId));
     const stream = channel.client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, hello);
     channel.streams.push(stream);
     stream.on('metadata', (metadata) => {
-      const helloOrError = validateHelloReply(metadata, identity, nodeId, boots);
+      const helloOrError = validateHelloReply(metadata, identity, nodeId, boots, publishedLevel());
       if (typeof helloOrError === 'string') this.fail(helloOrError);
       else this.handleHandshakeReply(helloOrError);
     });

@@ -76,6 +76,7 @@ export class GrpcTransport implements PeerTransport {
   private readonly addressBook: AddressBook;
   /** The peers to dial, each with its address in the topology if it has one. */
   private desiredPeers = new Map<NodeId, PeerAddress | undefined>();
+  private publishedLevel: number | undefined;
   private closed = false;
 
   constructor(options: GrpcTransportOptions) {
@@ -92,6 +93,7 @@ export class GrpcTransport implements PeerTransport {
       security,
       limits: this.limits,
       boots: this.boots,
+      publishedLevel: () => this.publishedLevel,
       runMarks,
       onHello: (hello) => this.onHello(hello),
       handlers: () => this.handlers,
@@ -113,8 +115,10 @@ export class GrpcTransport implements PeerTransport {
     peers: readonly PeerAddress[],
     removed: readonly NodeId[] = [],
     members: readonly NodeId[] = [],
+    publishedLevel?: number,
   ): void {
     if (this.closed) return;
+    this.publishedLevel = publishedLevel;
     this.boots.setRemoved(removed);
     this.acceptedPeers.disconnectRemoved(removed);
     for (const nodeId of removed) this.addressBook.forget(nodeId);
@@ -175,6 +179,7 @@ export class GrpcTransport implements PeerTransport {
       security,
       limits: this.limits,
       boots: this.boots,
+      publishedLevel: () => this.publishedLevel,
       hostNames: this.options.hostNames ?? dnsCache,
       runMarks,
       onHello: (hello) => this.onHello(hello),

@@ -4,11 +4,14 @@
  * before any frame is exchanged.
  *
  * The handshake detects other clusters on the same network, nodes that have taken over an address, and
- * incompatible protocol versions, and it distinguishes the connections of one peer. It also announces the
+ * incompatible releases, and it distinguishes the connections of one peer. It also announces the
  * sender's address (`address-book.ts`), and echoes the callee's last run mark for disk rollback detection
  * (`run-marks.ts`).
  */
+
 import { Metadata, type StatusObject, status } from '@grpc/grpc-js';
+import { FEATURE_LEVEL } from '../../cluster/features.js';
+import { describeUnsupportedPeer, isSupportedPeer } from '../../cluster/peer-support.js';
 import type { Boot } from '../../cluster/topology.js';
 import type { Security } from '../security/credentials.js';
 import { isValidLocation, type NodeLocation } from './address-book.js';
@@ -24,7 +27,7 @@ export interface PeerIdentity {
   readonly nodeId: NodeId;
   /** The boot (process start) as recorded in the node's data directory. */
   readonly boot?: Boot;
-  /** The address at which the process listens. Absent in the Hello of an earlier release. */
+  /** The address at which the process listens. */
   readonly location?: NodeLocation;
 }
 
@@ -50,6 +53,7 @@ export type Rejection = Pick<StatusObject, 'code' | 'details'>;
 
 const METADATA_KEYS = {
   protocol: 'talus-protocol',
+  featureLevel: 'talus-feature-level',
   clusterId: 'talus-cluster-id',
   nodeId: 'talus-node-id',
   connection: 'talus-connection',
@@ -71,6 +75,7 @@ export function writeHello(
   lastSeenRunMark?: RunMark,
 ): Metadata {
   metadata.set(METADATA_KEYS.protocol, String(PEER_PROTOCOL_VERSION));
+  metadata.set(METADATA_KEYS.featureLevel, String(FEATURE_LEVEL));
   metadata.set(METADATA_KEYS.clusterId, identity.clusterId);
   metadata.set(METADATA_KEYS.nodeId, String(identity.nodeId));
   metadata.set(METADATA_KEYS.connection, `${connection.boot}.${connection.sequence}`);
@@ -101,7 +106,8 @@ export function validateCallerHello(
   metadata: Metadata,
   identity: PeerIdentity,
   security: Security,
-  boots?: KnownBoots,
+  boots: KnownBoots,
+  publishedLevel: number | undefined,
 ):
   | { readonly kind: 'hello'; readonly hello: Hello }
   | { readonly kind: 'rejected'; readonly rejection: Rejection } {
@@ -111,19 +117,19 @@ export function validateCallerHello(
       rejection: { code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' },
     };
   }
-  const hello = readHello(metadata, identity);
+  const hello = readHello(metadata, identity, publishedLevel);
   if (typeof hello === 'string') return preconditionFailed(hello);
   if (hello.nodeId === identity.nodeId)
     return preconditionFailed(`the connecting node has the same ID as this node (${hello.nodeId})`);
   // Reject a call that is intended for another node, because it would replace the caller's live connection to
-  // this node. Earlier releases do not send `to`.
+  // this node.
   const to = metadataText(metadata, METADATA_KEYS.to);
   if (to !== '' && to !== String(identity.nodeId))
     return preconditionFailed(wrongNodeMessage(identity.nodeId, to));
-  const concurrentBootReason = boots?.checkConcurrentBoot(hello.nodeId, hello.boot);
+  const concurrentBootReason = boots.checkConcurrentBoot(hello.nodeId, hello.boot);
   if (concurrentBootReason !== undefined)
     return { kind: 'rejected', rejection: { code: status.UNAVAILABLE, details: concurrentBootReason } };
-  const staleBootReason = boots?.checkAndRecordBoot(hello.nodeId, hello.boot);
+  const staleBootReason = boots.checkAndRecordBoot(hello.nodeId, hello.boot);
   if (staleBootReason !== undefined)
     return { kind: 'rejected', rejection: { code: status.DATA_LOSS, details: staleBootReason } };
   return { kind: 'hello', hello };
@@ -137,19 +143,24 @@ export function validateHelloReply(
   metadata: Metadata,
   identity: PeerIdentity,
   expected: NodeId,
-  boots?: KnownBoots,
+  boots: KnownBoots,
+  publishedLevel: number | undefined,
 ): Hello | string {
-  const hello = readHello(metadata, identity);
+  const hello = readHello(metadata, identity, publishedLevel);
   if (typeof hello === 'string') return hello;
   if (hello.nodeId !== expected) return wrongNodeMessage(hello.nodeId, expected);
   return (
-    boots?.checkConcurrentBoot(hello.nodeId, hello.boot) ??
-    boots?.checkAndRecordBoot(hello.nodeId, hello.boot) ??
+    boots.checkConcurrentBoot(hello.nodeId, hello.boot) ??
+    boots.checkAndRecordBoot(hello.nodeId, hello.boot) ??
     hello
   );
 }
 
-function readHello(metadata: Metadata, identity: PeerIdentity): Hello | string {
+function readHello(
+  metadata: Metadata,
+  identity: PeerIdentity,
+  publishedLevel: number | undefined,
+): Hello | string {
   const protocol = metadataText(metadata, METADATA_KEYS.protocol);
   if (protocol !== String(PEER_PROTOCOL_VERSION)) {
     return `peer protocol version mismatch: got ${protocol || 'unknown'}, expected ${PEER_PROTOCOL_VERSION}`;
@@ -160,6 +171,8 @@ function readHello(metadata: Metadata, identity: PeerIdentity): Hello | string {
   const nodeId = Number(metadataText(metadata, METADATA_KEYS.nodeId));
   const connection = /^([0-9a-f]{1,32})\.(\d{1,15})$/.exec(metadataText(metadata, METADATA_KEYS.connection));
   if (!Number.isSafeInteger(nodeId) || nodeId <= 0 || connection === null) return 'malformed hello';
+  if (!isSupportedPeer(Number(metadataText(metadata, METADATA_KEYS.featureLevel)), publishedLevel))
+    return describeUnsupportedPeer(`node ${nodeId} or another node`);
   const [, number, id] =
     /^(\d{1,15})\.([0-9a-f]{1,32})$/.exec(metadataText(metadata, METADATA_KEYS.boot)) ?? [];
   const location = number === undefined ? undefined : readLocation(metadata, nodeId, Number(number));

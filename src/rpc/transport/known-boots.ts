@@ -41,8 +41,7 @@ export class KnownBoots {
   }
 
   /**
-   * Returns the reason for rejecting the peer, or records its boot and returns undefined. Peers that run an
-   * earlier release present no boot.
+   * Returns the reason for rejecting the peer, or records its boot and returns undefined.
    */
   checkAndRecordBoot(nodeId: NodeId, boot: Boot | undefined): string | undefined {
     if (this.removed.has(nodeId)) return `node ${nodeId} was removed from the cluster`;

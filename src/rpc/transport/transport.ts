@@ -41,9 +41,14 @@ export interface PeerTransport {
   /**
    * Replaces the set of peers to stay connected to, and closes the connections to all others. Messages from
    * `removed` nodes are rejected. `members` may list additional nodes with unknown addresses, which are
-   * dialed once they announce one.
+   * dialed once they announce one. `publishedLevel` is the feature level in the topology (`cluster/peer-support.ts`).
    */
-  setPeers(peers: readonly PeerAddress[], removed?: readonly NodeId[], members?: readonly NodeId[]): void;
+  setPeers(
+    peers: readonly PeerAddress[],
+    removed?: readonly NodeId[],
+    members?: readonly NodeId[],
+    publishedLevel?: number,
+  ): void;
   /** Must be set before the first call to `setPeers`. */
   handlers: TransportHandlers;
   close(): Promise<void>;
