@@ -36,7 +36,6 @@ export interface SecuritySettings {
 export interface ClusterDescription {
   /** The id of the cluster whose backup this one was restored from, or empty. */
   readonly restoredFrom: string;
-  /** Undefined if a release before 0.3 was involved. */
   readonly security: SecuritySettings | undefined;
 }
 

@@ -2,6 +2,7 @@
  * Checks the errors for a cluster that a backup cannot read. An older node or a missing token must not be
  * reported as an unreachable node.
  */
+
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import test from 'node:test';
@@ -10,11 +11,12 @@ import { Server } from '@grpc/grpc-js';
 import { ClusterSource } from '../../src/backup/follow/cluster-source.js';
 import { RemoteNode } from '../../src/backup/follow/remote-node.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
-import { backupService, streamingHandler } from '../../src/rpc/services/backup-service.js';
+import { streamingHandler } from '../../src/rpc/services/backup-service.js';
+import { logService } from '../../src/rpc/services/log-service.js';
 import { topologyHandlers, topologyService } from '../../src/rpc/services/topology-service.js';
 import { realEnv } from '../../testkit/real-env.js';
 
-test('a missing token and a node without backup support have specific error messages', async (context) => {
+test('a missing token and a node that is too old have specific error messages', async (context) => {
   const guarded = loadSecurity({ clusterToken: 'sesame' });
   const open = loadSecurity({});
   const server = new Server();
@@ -43,9 +45,8 @@ test('a missing token and a node without backup support have specific error mess
   );
   const slots = new RemoteNode(address, guarded, realEnv);
   context.after(() => slots.close());
-  await assert.rejects(async () => {
-    for await (const _ of slots.readLog(1, 0)) assert.fail();
-  }, /earlier version that does not support backups; upgrade all nodes first/);
+  for (const call of [() => slots.describe(), () => slots.listLogs([])])
+    await assert.rejects(call, /older than 0\.3\.0: upgrade all processes/);
 });
 
 test('a node stops reading a slot when the backup abandons the stream', {
@@ -55,19 +56,19 @@ test('a node stops reading a slot when the backup abandons the stream', {
   const reader = new EventEmitter();
   async function* endless() {
     try {
-      for (;;) yield { rows: Buffer.alloc(65_536), entries: Buffer.alloc(0) };
+      for (;;) yield { rows: Buffer.alloc(65_536) };
     } finally {
       reader.emit('closed');
     }
   }
   const server = new Server();
-  server.addService(backupService(), { ReadState: streamingHandler(security, async () => {}, endless) });
+  server.addService(logService(), { ReadSnapshot: streamingHandler(security, async () => {}, endless) });
   const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', security.serverCredentials);
   context.after(() => server.forceShutdown());
   const slots = new RemoteNode(`127.0.0.1:${port}`, security, realEnv);
   context.after(() => slots.close());
   const closed = once(reader, 'closed');
-  for await (const { rows } of slots.readState(1)) {
+  for await (const { rows } of slots.readSnapshot({ groupId: 1, transferId: 'a', offset: 0 })) {
     assert.equal(rows?.length, 65_536);
     break;
   }

@@ -1,22 +1,18 @@
 /** A backup's connection to one node. */
+
 import { status } from '@grpc/grpc-js';
 import type { BackupStatus, ClusterDescription } from '../../cluster/backup-status.js';
 import type { LogChunk, LogListing, LogRead, SnapshotPart, SnapshotRead } from '../../cluster/log-copies.js';
+import { describeUnsupportedPeer } from '../../cluster/peer-support.js';
 import type { Topology } from '../../cluster/topology.js';
 import type { ListLogsResponse } from '../../rpc/generated/placement.js';
 import { GrpcClient, grpcErrorMessage } from '../../rpc/grpc/grpc-client.js';
 import type { Security } from '../../rpc/security/credentials.js';
-import {
-  backupService,
-  type LogPart,
-  NotReadable,
-  type StatePart,
-} from '../../rpc/services/backup-service.js';
+import { backupService, NotReadable } from '../../rpc/services/backup-service.js';
 import { decodeListing, logService } from '../../rpc/services/log-service.js';
 import { fetchTopology } from '../../rpc/services/topology-service.js';
 import type { Env } from '../../runtime/env.js';
 import type { BackupNode } from './cluster-source.js';
-import { listLeaderLogs, readLeaderLogs, readLeaderState } from './older-nodes.js';
 
 const CALL_TIMEOUT_MS = 8000;
 /** A stream is canceled if the node lets the reader wait this long, for example because its disk is full. */
@@ -36,8 +32,6 @@ const REASONS: Readonly<Record<number, NotReadable['reason']>> = {
 export class RemoteNode implements BackupNode {
   private readonly client: GrpcClient;
   private readonly streams = new Set<AbortController>();
-  /** Set if the node lacked LogService when its logs were last listed. */
-  private olderTopology: Topology | undefined;
 
   constructor(
     private readonly address: string,
@@ -51,8 +45,8 @@ export class RemoteNode implements BackupNode {
     return fetchTopology(this.address, this.security, this.env).catch(this.rethrow);
   }
 
-  async describe(): Promise<ClusterDescription> {
-    return (await this.call<ClusterDescription>('Describe', {})) ?? { restoredFrom: '', security: undefined };
+  describe(): Promise<ClusterDescription> {
+    return this.call('Describe', {});
   }
 
   async reportStatus(backupStatus: BackupStatus): Promise<void> {
@@ -60,28 +54,15 @@ export class RemoteNode implements BackupNode {
   }
 
   async listLogs(confirmTableIds: readonly number[]): Promise<LogListing> {
-    const response = await this.call<ListLogsResponse>('ListLogs', { confirmTableIds });
-    if (response === undefined) await this.call('RetainLog', {});
-    this.olderTopology = response === undefined ? await this.topology() : undefined;
-    return this.olderTopology ? listLeaderLogs(this, this.olderTopology) : decodeListing(response!);
+    return decodeListing(await this.call<ListLogsResponse>('ListLogs', { confirmTableIds }));
   }
 
   readLogs(reads: readonly LogRead[]): AsyncIterable<LogChunk> {
-    return this.olderTopology ? readLeaderLogs(this, reads) : this.stream('ReadLogs', { reads });
+    return this.stream('ReadLogs', { reads });
   }
 
   readSnapshot(read: SnapshotRead): AsyncIterable<SnapshotPart> {
-    return this.olderTopology
-      ? readLeaderState(this, this.olderTopology, read)
-      : this.stream('ReadSnapshot', read);
-  }
-
-  readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart> {
-    return this.stream('ReadLog', { groupId, afterIndex });
-  }
-
-  readState(groupId: number): AsyncIterable<StatePart> {
-    return this.stream('ReadState', { groupId });
+    return this.stream('ReadSnapshot', read);
   }
 
   close(): void {
@@ -89,11 +70,10 @@ export class RemoteNode implements BackupNode {
     this.client.close();
   }
 
-  /** Returns undefined if the node's release does not have the method. */
-  private call<Response>(method: string, request: object): Promise<Response | undefined> {
+  private call<Response>(method: string, request: object): Promise<Response> {
     return this.client
       .unary<Response>(method, request, this.env.wallMs() + CALL_TIMEOUT_MS)
-      .catch((error) => (error.code === status.UNIMPLEMENTED ? undefined : this.rethrow(error)));
+      .catch(this.rethrow);
   }
 
   private async *stream<Part>(method: string, request: object): AsyncGenerator<Part, void> {
@@ -122,9 +102,7 @@ export class RemoteNode implements BackupNode {
         'the nodes require the cluster token, which is missing or incorrect: specify it with --cluster-token-file',
       );
     if (code === status.UNIMPLEMENTED)
-      throw new Error(
-        `the node at ${this.address} runs an earlier version that does not support backups; upgrade all nodes first`,
-      );
+      throw new Error(describeUnsupportedPeer(`the node at ${this.address}`));
     throw new NotReadable(REASONS[code] ?? 'elsewhere', grpcErrorMessage(error));
   };
 }

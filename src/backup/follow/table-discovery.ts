@@ -39,7 +39,7 @@ export class TableDiscovery {
     const { catalog } = this;
     const { tables, ...cluster } = survey.view.topology;
     const dropped = survey.droppedTables.filter(({ tableId }) => !catalog.preexisting.includes(tableId));
-    catalog.cluster = cluster;
+    catalog.cluster = { ...cluster, featureLevel: survey.view.featureLevel };
     catalog.omitted = [];
     catalog.sharedPassword = hashesOf(tables.find(({ sharesPassword }) => sharesPassword) ?? {});
     for (const info of userTables([...dropped, ...tables])) {

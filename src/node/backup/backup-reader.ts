@@ -1,15 +1,11 @@
 /**
- * Serves backups from the slots that this node leads: streams a slot's state as of its latest checkpoint, and
- * the Raft log that follows the checkpoint.
- *
- * The state is sent by a background job, within the rate limit for snapshots. The log is read up to the commit index, and only after
- * the node has confirmed that it is still the leader, so it contains every write that was acknowledged before
- * the read began.
+ * Serves backups from the slots that this node leads: streams a slot's state as of its latest checkpoint. The state is
+ * sent by a background job, within the rate limit for snapshots.
  */
 
 import type { SnapshotPart } from '../../cluster/log-copies.js';
 import type { Reply } from '../../resp/reply.js';
-import { type LogPart, NotReadable, type SlotReader } from '../../rpc/services/backup-service.js';
+import { NotReadable } from '../../rpc/services/backup-service.js';
 import type { Env } from '../../runtime/env.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import { type Interval, isSameInterval } from '../../slot/model/position.js';
@@ -43,7 +39,7 @@ const BACKUP_JOB = { kind: 'backup', urgentAfterMs: 300_000 } as const;
 const CONFIRM_TIMEOUT_MS = 5000;
 const READ_BYTES = 1024 * 1024;
 
-export class BackupReader implements SlotReader {
+export class BackupReader {
   readonly transfers: SnapshotTransfers;
 
   constructor(
@@ -57,7 +53,7 @@ export class BackupReader implements SlotReader {
     );
   }
 
-  async *readState(groupId: number): AsyncGenerator<SnapshotPart, void> {
+  private async *readState(groupId: number): AsyncGenerator<SnapshotPart, void> {
     const { checkpointer, engine, router, settings } = this.node;
     const slot = await this.confirmLeadership(groupId);
     // A backup may reject a checkpoint that is older than the entries it has already read.
@@ -89,24 +85,6 @@ export class BackupReader implements SlotReader {
     } finally {
       job.end();
       await view.rows.close();
-    }
-  }
-
-  async *readLog(groupId: number, afterIndex: number): AsyncGenerator<LogPart, void> {
-    const slot = await this.confirmLeadership(groupId);
-    const { commitIndex: last, lastIndex } = slot.status;
-    // Entries that are still being replicated have timestamps in the past, so the committed log is complete
-    // up to the current time only if there are no such entries.
-    const isFullyApplied = lastIndex === last && slot.appliedPosition.index === last;
-    const nowMs = slot.clock.nowMs();
-    yield { lastIndex: last, nowMs, throughMs: isFullyApplied ? nowMs : slot.clock.lastStampMs };
-    for (let next = afterIndex + 1; next <= last;) {
-      const batch = await this.node.binlog.read(slot.replicaId, next, READ_BYTES);
-      const entries = batch.filter(({ index }) => index <= last);
-      if (entries[0]?.index !== next)
-        throw new NotReadable('gone', `entry ${next} is no longer in the log of Raft group ${groupId}`);
-      next += entries.length;
-      yield* frameEntries(entries);
     }
   }
 
@@ -144,7 +122,7 @@ export function isConfirmedLeader(
   );
 }
 
-export function* frameEntries(entries: readonly BinlogEntry[]): Iterable<LogPart> {
+export function* frameEntries(entries: readonly BinlogEntry[]): Iterable<{ readonly entries: Buffer }> {
   const encoded = encodeEntries(entries);
   const frame = Buffer.concat([u32(encoded.length), encoded]);
   for (let at = 0; at < frame.length; at += READ_BYTES)

@@ -1,6 +1,6 @@
 /** Lets a backup list and read the committed part of every Raft log on this node, and confirms where the logs end. */
 import type { LogChunk, LogCopy, LogListing, LogRead } from '../../cluster/log-copies.js';
-import { NotReadable, type SlotReader } from '../../rpc/services/backup-service.js';
+import { NotReadable } from '../../rpc/services/backup-service.js';
 import type { LogReader } from '../../rpc/services/log-service.js';
 import { pause } from '../../runtime/env.js';
 import { SALVAGE_RECORD } from '../../slot/model/internal-records.js';
@@ -27,7 +27,7 @@ const POLL_MS = 10;
 export function createBackupReader(
   node: () => LogServerDeps | undefined,
   interruptedMsMax?: number,
-): SlotReader & LogReader {
+): LogReader {
   let reader: BackupReader | undefined;
   const openNode = (): LogServerDeps => {
     const open = node();
@@ -39,8 +39,6 @@ export function createBackupReader(
     return reader;
   };
   return {
-    readState: (groupId) => slots().readState(groupId),
-    readLog: (groupId, afterIndex) => slots().readLog(groupId, afterIndex),
     readSnapshot: (read) => slots().transfers.read(read),
     listLogs: (confirmTableIds) => listLogs(openNode(), confirmTableIds),
     readLogs: (reads) => readLogs(openNode(), reads),

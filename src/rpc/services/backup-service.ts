@@ -1,6 +1,6 @@
 /**
- * The server of talus.backup.v1.BackupService, through which a backup streams a slot's state and
- * log from its leader. Each node serves it on its peer port.
+ * The server of talus.backup.v1.BackupService, through which a backup describes a node and reports
+ * its own status. Each node serves it on its peer port.
  */
 
 import type {
@@ -12,27 +12,8 @@ import type {
 import { status } from '@grpc/grpc-js';
 import type { BackupStatus, ClusterDescription } from '../../cluster/backup-status.js';
 import { DataLoss } from '../../cluster/degraded.js';
-import type {
-  ReadLogRequest,
-  ReadLogResponse,
-  ReadStateRequest,
-  ReadStateResponse,
-} from '../generated/backup.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
-
-/**
- * One chunk of a snapshot of a slot (a shard). `rows` holds key-value pairs of the storage engine. The first
- * chunk has `meta`, which states the log entries that the snapshot covers.
- */
-export type StatePart = Partial<ReadStateResponse>;
-
-/**
- * One chunk of a slot's Raft log. The first chunk has `lastIndex`, the last entry of the stream, and two
- * times. `throughMs` is a lower bound on the timestamps of all later entries, and `nowMs` is an upper bound
- * on those up to `lastIndex`.
- */
-export type LogPart = Partial<ReadLogResponse>;
 
 /** The slot cannot be read from this node. */
 export class NotReadable extends Error {
@@ -48,15 +29,6 @@ export class NotReadable extends Error {
   ) {
     super(message);
   }
-}
-
-/**
- * Streams the data of slots for a backup. Both methods reject with `NotReadable` if the node cannot serve the
- * slot.
- */
-export interface SlotReader {
-  readState(groupId: number): AsyncIterable<StatePart>;
-  readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart>;
 }
 
 const BAD_TOKEN = 'wrong or missing cluster token';
@@ -81,19 +53,11 @@ export interface BackupHooks {
 
 export function backupHandlers(
   security: Security,
-  slots: SlotReader,
-  { onBackup, onStatus, describe }: BackupHooks,
+  { onStatus, describe }: BackupHooks,
 ): UntypedServiceImplementation {
   return {
-    RetainLog: unaryHandler(security, onBackup),
     RecordBackup: unaryHandler(security, onStatus),
     Describe: unaryHandler(security, describe),
-    ReadState: streamingHandler(security, onBackup, ({ groupId }: ReadStateRequest) =>
-      slots.readState(groupId),
-    ),
-    ReadLog: streamingHandler(security, onBackup, ({ groupId, afterIndex }: ReadLogRequest) =>
-      slots.readLog(groupId, afterIndex),
-    ),
   };
 }
 

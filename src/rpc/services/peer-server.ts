@@ -19,7 +19,7 @@ import { peerMethods } from '../transport/frames.js';
 import type { GrpcTransport } from '../transport/grpc-transport.js';
 import { endpointOptions } from '../transport/limits.js';
 import { type ExchangeHandler, serveAddresses } from './address-service.js';
-import { type BackupHooks, backupHandlers, backupService, type SlotReader } from './backup-service.js';
+import { type BackupHooks, backupHandlers, backupService } from './backup-service.js';
 import { type ContinuePass, consistencyHandlers, consistencyService } from './consistency-service.js';
 import { type LogReader, logHandlers, logService } from './log-service.js';
 import { type LoadHandler, loadHandlers, loadService } from './restore-service.js';
@@ -43,7 +43,7 @@ export interface PeerServerOptions {
    */
   readonly beginManager?: ((topology: Topology) => Promise<void>) | undefined;
   readonly exchangeAddresses?: ExchangeHandler;
-  readonly backups?: BackupHooks & { readonly reader: SlotReader & LogReader };
+  readonly backups?: BackupHooks & { readonly reader: LogReader };
   /** Serves `talus restore --table`. */
   readonly load?: LoadHandler;
   /** Runs a consistency check on a slot that this node leads, for `talus verify`. */
@@ -78,7 +78,7 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
   });
   const { backups, topology, followPm, beginManager, listRanges } = options;
   if (backups !== undefined) {
-    server.addService(backupService(), backupHandlers(security, backups.reader, backups));
+    server.addService(backupService(), backupHandlers(security, backups));
     server.addService(logService(), logHandlers(security, backups.reader, backups));
   }
   if (options.load !== undefined) server.addService(loadService(), loadHandlers(security, options.load));
