@@ -1,4 +1,4 @@
-/** The Overview page's tables of background jobs and memory accounts. Nodes of older versions report neither. */
+/** The Overview page's tables of background jobs and memory accounts. */
 import type { NodeRow } from '../src/pm/dashboard/wire.js';
 import { Meter, Panel, Table } from './parts.js';
 import { formatBytes, formatInteger, formatPercent, plural } from './words.js';

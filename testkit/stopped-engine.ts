@@ -17,6 +17,5 @@ export async function openStoppedEngine(path: string): Promise<Engine> {
     files: nodeFiles(dirname(path)),
     settings: VALUE_LOG_SETTINGS,
     layout: ROW_LAYOUT,
-    mayCreate: () => false,
   });
 }

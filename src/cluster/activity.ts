@@ -89,7 +89,7 @@ export interface ProcessState {
    */
   readonly loopBusyMs: number;
   /**
-   * Idle CPU time of the node's machine during the interval, summed over all cores. Older versions report 0.
+   * Idle CPU time of the node's machine during the interval, summed over all cores.
    */
   readonly machineIdleMs?: number;
   readonly memoryBytes: number;
@@ -101,9 +101,9 @@ export interface ProcessState {
   readonly diskLow: boolean;
   /** The reason why the node is not ready for clients. Empty if the node is ready. */
   readonly waitsFor: string;
-  /** Absent while the node is starting, and in reports from older versions. */
+  /** Absent while the node is starting. */
   readonly storage?: StorageActivity | null;
-  /** These two are empty in reports from older versions. `placement.proto` describes their fields. */
+  /** `placement.proto` describes the fields of these two. */
   readonly jobs?: readonly JobActivity[];
   readonly accounts?: readonly AccountActivity[];
 }

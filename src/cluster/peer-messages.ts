@@ -1,14 +1,15 @@
 /**
  * The table of messages between nodes. A message is identified by its stream (`rpc/transport/transport.ts`) and its
  * first byte, the *tag*. The compiler rejects a tag that a stream has twice, and a message that has no handler in
- * `node/node.ts`. Released entries must never change.
+ * `node/node.ts`. A released tag must never be given another meaning.
  */
 import { invariant } from '../util/assert.js';
 import { ByteReader, ByteWriter, FormatError } from '../util/bytes.js';
 import type { Layout } from '../util/layout.js';
 
 export const PEER_MESSAGES = {
-  control: { 0: 'heartbeat', 1: 'raft', 80: 'clock', 85: 'shortUsage', 87: 'usage' },
+  // Tag 85 is retired.
+  control: { 0: 'heartbeat', 1: 'raft', 80: 'clock', 87: 'usage' },
   sync: { 1: 'raft' },
   ack: { 1: 'raft' },
   request: { 1: 'request', 80: 'pubsub', 86: 'consistency', 88: 'accesses' },

@@ -3,12 +3,8 @@
  * (shard). When one replica moves, the placement manager (PM) sends each node a few bytes instead of a
  * topology that may have a hundred thousand slots.
  *
- * Changes to a table have two encodings. The older one is used until the cluster's feature level (the lowest
- * protocol version of its nodes) reaches `TABLE_CHANGES_LEVEL`.
- *
  * Invariant: `applyTopologyChange(before, diffTopology(before, after))` equals `after`.
  */
-import { FIRST_LEVEL, TABLE_CHANGES_LEVEL } from './features.js';
 import {
   applyTableChange,
   diffTable,
@@ -28,14 +24,14 @@ export interface TopologyChange {
   readonly nodes: readonly NodeInfo[];
   readonly goneNodeIds: readonly number[];
   /**
-   * New tables. Below `TABLE_CHANGES_LEVEL`, this also includes tables in which more than individual groups
-   * changed. If a table's `groups` is empty, its previous groups are kept.
+   * New tables, and those that have no delta. If a table's `groups` is empty, as in a change that was stored below
+   * feature level 6, its previous groups are kept.
    */
   readonly tables: readonly TableInfo[];
   readonly goneTableIds: readonly number[];
-  /** Deltas for existing tables. Used from `TABLE_CHANGES_LEVEL` on, and absent if there are none. */
+  /** Deltas for existing tables. Absent if there are none. */
   readonly tableChanges?: readonly TableChange[];
-  /** Used only below `TABLE_CHANGES_LEVEL`. */
+  /** Empty, except in a change that was stored below feature level 6. */
   readonly groups: readonly GroupChange[];
   /** This list and the next three are sent in full when they change, and are absent otherwise. */
   readonly droppedTableIds?: readonly number[];
@@ -57,12 +53,11 @@ export function diffTopology(before: Topology, after: Topology): TopologyChange 
   const tables = new Map(before.tables.map((table) => [table.tableId, table]));
   const nodes = new Map(before.nodes.map((node) => [node.nodeId, node]));
   const lists = LISTS.filter((name) => !isSameData(before[name] ?? [], after[name] ?? []));
-  const supportsTableChanges = (after.featureLevel ?? FIRST_LEVEL) >= TABLE_CHANGES_LEVEL;
   const diffs = after.tables.flatMap((table): readonly TableDiff[] => {
     const known = tables.get(table.tableId);
     if (known === table) return [];
     if (known === undefined) return [{ table }];
-    return [supportsTableChanges ? diffForCurrentNodes(known, table) : diffForOlderNodes(known, table)];
+    return [diffKnownTable(known, table)];
   });
   const tableChanges = diffs.flatMap(({ change }) => change ?? []);
   return {
@@ -75,7 +70,7 @@ export function diffTopology(before: Topology, after: Topology): TopologyChange 
     tables: diffs.flatMap(({ table }) => table ?? []),
     goneTableIds: removedIds(tables.keys(), new Set(after.tables.map(({ tableId }) => tableId))),
     ...(tableChanges.length > 0 && { tableChanges }),
-    groups: diffs.flatMap(({ groups }) => groups ?? []),
+    groups: [],
     ...Object.fromEntries(lists.map((name) => [name, after[name] ?? []])),
   };
 }
@@ -98,27 +93,12 @@ export function applyTopologyChange(before: Topology, change: TopologyChange): T
 interface TableDiff {
   readonly table?: TableInfo;
   readonly change?: TableChange;
-  readonly groups?: readonly GroupChange[];
 }
 
-function diffForCurrentNodes(before: TableInfo, after: TableInfo): TableDiff {
+function diffKnownTable(before: TableInfo, after: TableInfo): TableDiff {
   const change = diffTable(before, after);
   if (change === undefined) return { table: after };
   return isEmptyTableChange(before, change) ? {} : { change };
-}
-
-/**
- * Computes a table's delta in the older format, which resends the start of every slot's key range after a
- * split, and all groups after a merge.
- */
-function diffForOlderNodes(before: TableInfo, after: TableInfo): TableDiff {
-  if (after.groups.length < before.groups.length) return { table: after };
-  const { tableId } = after;
-  const groups = after.groups.flatMap((group, slot) =>
-    isSameData(group, before.groups[slot]) ? [] : [{ tableId, slot, group }],
-  );
-  const table = { ...after, groups: [] };
-  return isSameData({ ...before, groups: [] }, table) ? { groups } : { table, groups };
 }
 
 function tablesAfter(before: Topology, change: TopologyChange): readonly TableInfo[] {

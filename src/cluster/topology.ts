@@ -39,9 +39,9 @@ export interface Topology {
   readonly featureLevel?: number;
   /** Nodes that an operator has permanently removed. Other nodes ignore them if they come back. */
   readonly removedNodeIds?: readonly number[];
-  /** Nodes that receive no new replicas. Only `talus pm recover` uses this list, and older versions drop it. */
+  /** Nodes that receive no new replicas. Only `talus pm recover` uses this list. */
   readonly drainingNodeIds?: readonly number[];
-  /** Higher than the ID of any group that has existed. Older versions drop it. */
+  /** Higher than the ID of any group that has existed. */
   readonly nextGroupId?: number;
   /** Users created by `ACL SETUSER`. If absent, the only users are the table owners. */
   readonly users?: readonly UserInfo[];
@@ -284,7 +284,6 @@ export interface NodeReport {
   readonly mismatches?: readonly Mismatch[];
   /** The tables that cannot be dropped yet (`node/txn/dropping-tables.ts`). */
   readonly unresolvedTableIds?: readonly number[];
-  /** Absent in reports from older versions. */
   readonly health?: NodeHealth;
 }
 
@@ -301,26 +300,25 @@ export interface ReplicaReport {
   readonly leaderNodeId: number;
   readonly term: number;
   readonly lastIndex: number;
-  /** The term of the last log entry. Absent in reports from older versions. */
+  /** The term of the last log entry. */
   readonly lastTerm?: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly keys: number;
   /**
-   * The approximate size of the replica's data on disk. Absent if it has not been measured yet, and in
-   * reports from older versions.
+   * The approximate size of the replica's data on disk. Absent if it has not been measured yet.
    */
   readonly bytes?: number;
   /**
    * The replica's key range as text (`slot/model/position.ts`). Empty while the replica waits for its node to
-   * apply a split or merge, and absent in reports from older versions.
+   * apply a split or merge.
    */
   readonly keysOf?: string;
   /** The suggested split key. Only the leader of a slot in a range-partitioned table reports it. */
   readonly cutAt?: string;
-  /** Absent once the replica has given up its keys for a merge, and in reports from older versions. */
+  /** Absent once the replica has given up its keys for a merge. */
   readonly ownsKeys?: boolean;
-  /** The Raft configuration that the replica has applied. Followers that run an older version omit it. */
+  /** The Raft configuration that the replica has applied. */
   readonly configuration?: ReportedConfiguration;
 }
 
@@ -331,7 +329,7 @@ export interface ReportedConfiguration {
   readonly joint: boolean;
   /**
    * The outgoing voters of a joint configuration, of which a majority is also required. Absent if there are
-   * none, and in reports from older versions.
+   * none.
    */
   readonly votersOutgoing?: readonly GroupMember[];
 }

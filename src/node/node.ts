@@ -11,7 +11,6 @@
  * simulator and in a real process.
  */
 
-import { WRITE_IDS_LEVEL } from '../cluster/features.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import { stateMachine } from '../scripting/state-machine.js';
 import { SearchService } from '../search/service.js';
@@ -143,7 +142,7 @@ export class Node implements SessionDeps {
     this.snapshots = this.store.snapshots;
     const { engine, binlog, checkpointer, replicas, peers } = this;
     const shared = { env, files, fatal, engine, binlog, checkpointer, replicas, node: this };
-    const tracer = Tracer.create(runtime, () => this.publishedTopology().featureLevel);
+    const tracer = Tracer.create(runtime);
     this.distTxns = new DistTxnManager({ ...shared, stateMachine });
     this.forwarder = new Forwarder(env, peers, replicas, this, settings.router, tracer);
     this.pubsub = new PubSub(env, peers, this, view.settings);
@@ -218,7 +217,6 @@ export class Node implements SessionDeps {
       clock: (from, message) => this.clusterClock.onMessage(from, message),
       accesses: (from, message) => this.accessHistories.onMessage(from, message),
       usage: (_, message) => this.sizeLimits.onMessage(message),
-      shortUsage: (_, message) => this.sizeLimits.onMessage(message),
       request: (from, message) => this.forwarder.onRequest(from, message),
       reply: (from, message) => this.forwarder.onReply(message, from),
       pubsub: (from, message) => this.pubsub.onMessage(from, message),
@@ -294,8 +292,7 @@ export class Node implements SessionDeps {
     pid: number,
     observer: NodeObserver = {},
   ): Promise<Node> {
-    const featureLevel = (): number => node.publishedTopology().featureLevel;
-    const storage = await openStorage(runtime, settings, featureLevel, () => node.replicas.degraded);
+    const storage = await openStorage(runtime, settings, () => node.replicas.degraded);
     const view = createView(() => node);
     const node: Node = new Node(runtime, settings, storage, view, pid, observer);
     const stopSampling = sampleSpaceDuringStart({ env: runtime.env, binlog: node.binlog });
@@ -420,7 +417,7 @@ export class Node implements SessionDeps {
     // A request may have been routed to a group that has since been merged away. That group logs no more
     // writes, but only an id can prove it if the rejection is lost.
     const table = (view.locate(groupId) ?? this.publishedTopology().locate(groupId))?.table;
-    return view.featureLevel >= WRITE_IDS_LEVEL && table?.mode !== 'async';
+    return table?.mode !== 'async';
   }
 
   nodesWithLog(groupId: number): readonly number[] {

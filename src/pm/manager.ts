@@ -14,7 +14,6 @@
  */
 
 import { findDatabaseTable } from '../cluster/databases.js';
-import { ADVISORY_RISKS_LEVEL } from '../cluster/features.js';
 import { desiredNodeIds } from '../cluster/group-members.js';
 import type { NodeInfo, NodeReport, Topology } from '../cluster/topology.js';
 import type { AdminCluster, BackupState } from '../rpc/admin/admin-wire.js';
@@ -33,14 +32,7 @@ import { StalledOperations } from './health/stalled-operations.js';
 import { LeaderBalancer, preferredNodeIds } from './leader-balancer.js';
 import { MetadataMigration } from './migration/manager-side.js';
 import { describeMigration } from './migration/migration-state.js';
-import {
-  buildTopology,
-  type ClusterRecord,
-  clusterFeatureLevel,
-  type NodeRecord,
-  requireSlot,
-  type State,
-} from './model.js';
+import { buildTopology, type ClusterRecord, type NodeRecord, requireSlot, type State } from './model.js';
 import { ForeignClusterGuard } from './nodes/foreign-cluster-guard.js';
 import { MissingNodes } from './nodes/missing-nodes.js';
 import { NodeChanges } from './nodes/node-changes.js';
@@ -278,13 +270,9 @@ export class Manager {
       ...networkRisks(state.nodes, health),
       ...this.stalledOperations.risks(),
       ...restoreRisks(state),
-      ...(clusterFeatureLevel(state) >= ADVISORY_RISKS_LEVEL
-        ? [
-            ...openTableRisks(state),
-            ...placementRisks(state, health),
-            ...backupRisks(this.nodeRegistry.backup, nowMs),
-          ]
-        : []),
+      ...openTableRisks(state),
+      ...placementRisks(state, health),
+      ...backupRisks(this.nodeRegistry.backup, nowMs),
       ...expiringCertificateRisks(state, this.nodeRegistry, nowMs),
     ];
   }

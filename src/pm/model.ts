@@ -16,7 +16,7 @@
  */
 
 import { databaseNumber } from '../cluster/databases.js';
-import { FEATURE_LEVEL, FIRST_LEVEL, TABLE_CHANGES_LEVEL } from '../cluster/features.js';
+import { FEATURE_LEVEL, FIRST_LEVEL } from '../cluster/features.js';
 import {
   DEFAULT_TABLE_ID,
   type GroupInfo,
@@ -236,12 +236,10 @@ export function encodeChange(
 ): readonly StoreWrite[] {
   const { dropTableId } = change;
   const stored = { records, changeCounts: after.cluster.changeCounts ?? {} };
-  // PMs are upgraded before nodes, so every PM supports at least the nodes' feature level.
-  const supportsDeltas = clusterFeatureLevel(after) >= TABLE_CHANGES_LEVEL;
   const writes = simpleRecordWrites(change);
   const counts = { ...stored.changeCounts };
   for (const table of tablesPutBy(change)) {
-    const { writes: tableUpdates, changeCount } = tableWrites(table, stored, supportsDeltas);
+    const { writes: tableUpdates, changeCount } = tableWrites(table, stored);
     pushAll(writes, tableUpdates);
     counts[table.tableId] = changeCount;
   }
@@ -260,7 +258,7 @@ export function encodeState(state: State): readonly StoreWrite[] {
     clusterWrite(state, {}),
     ...nodes.flatMap((putNode) => simpleRecordWrites({ putNode })),
     ...removedNodes.flatMap((removeNode) => simpleRecordWrites({ removeNode })),
-    ...tables.flatMap((table) => tableWrites(table, nothing, false).writes),
+    ...tables.flatMap((table) => tableWrites(table, nothing).writes),
     ...(users.length > 0 ? simpleRecordWrites({ users }) : []),
     ...(operations.length > 0 ? simpleRecordWrites({ operations }) : []),
   ];
@@ -342,7 +340,7 @@ function tablesPutBy({ putTable, putTables = [] }: Change): readonly TableInfo[]
  * Returns whether the table is partitioned by key range instead of by hash, or has past or pending splits or
  * merges. Older versions would route the keys of such a table to the wrong slots.
  */
-export function needsSplitSupport({ by, cuts: splits, merges, starts }: TableInfo): boolean {
+function needsSplitSupport({ by, cuts: splits, merges, starts }: TableInfo): boolean {
   return (by ?? splits ?? merges ?? starts) !== undefined;
 }
 
@@ -371,8 +369,8 @@ export function buildTopology(state: State): Topology {
   };
 }
 
-/** Returns the lowest feature level of all nodes. */
-export function clusterFeatureLevel({ nodes }: State): number {
+/** Returns the lowest feature level of all nodes, including those that are down. */
+function clusterFeatureLevel({ nodes }: State): number {
   return minOf(
     nodes.map((node) => node.featureLevel ?? FIRST_LEVEL),
     FEATURE_LEVEL,

@@ -11,7 +11,6 @@
  */
 
 import { databaseNumber } from '../cluster/databases.js';
-import { SHARED_PASSWORD_LEVEL } from '../cluster/features.js';
 import { userTables } from '../cluster/manager-table.js';
 import { passwordSource } from '../cluster/table-passwords.js';
 import type { TableInfo } from '../cluster/topology.js';
@@ -20,13 +19,7 @@ import { invariant } from '../util/assert.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
 import type { Risk } from './health/risks.js';
-import {
-  type ClusterRecord,
-  clusterFeatureLevel,
-  DEFAULT_TABLE_NAME,
-  findTable,
-  type State,
-} from './model.js';
+import { type ClusterRecord, DEFAULT_TABLE_NAME, findTable, type State } from './model.js';
 import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 import { checkPassword, rejectIfManagerTable } from './validate.js';
 
@@ -69,11 +62,6 @@ export class Passwords {
     const state = await this.catalog.commit((current) => {
       const { sharesPassword = false, ...table } = requirePasswordTable(current, DEFAULT_TABLE_NAME);
       if (sharesPassword === isShared) return undefined;
-      if (isShared && clusterFeatureLevel(current) < SHARED_PASSWORD_LEVEL)
-        throw new PmError(
-          'FAILED_PRECONDITION',
-          'cannot share the default password until all nodes are upgraded: some run an older version',
-        );
       return { putTable: isShared ? { ...table, sharesPassword: true } : table };
     });
     this.log.info('sharing of the default password changed', { isShared });

@@ -157,7 +157,7 @@ async function collectTopologies(
   env: Env,
 ): Promise<CollectedTopology> {
   const topologies = new Map<string, Topology>();
-  const ranges = new Map<string, readonly ReplicaRange[] | undefined>();
+  const ranges = new Map<string, readonly ReplicaRange[]>();
   const failures = new Map<string, string>();
   const queryNode = async (address: string): Promise<void> => {
     try {
@@ -189,8 +189,7 @@ async function collectTopologies(
     if (next.length === 0) {
       rejectIfNodesMissing(unresponsive, failures, request.without);
       const reachable = latestAtEachAddress(newest.nodes).filter((node) => topologies.has(peerAddress(node)));
-      const reporting = reachable.filter((node) => ranges.get(peerAddress(node)) !== undefined);
-      const replicas = new Map(reporting.map((node) => [node.nodeId, ranges.get(peerAddress(node))!]));
+      const replicas = new Map(reachable.map((node) => [node.nodeId, ranges.get(peerAddress(node))!]));
       const topology = withReplicaLayout(newest, replicas);
       for (const text of describeRangeMismatches(topology, replicas)) request.warn(text);
       return { topology, reachable };

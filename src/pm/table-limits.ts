@@ -1,5 +1,4 @@
 /** Stores the size limits and eviction policies of tables. The nodes enforce them (`node/limits/`). */
-import { TABLE_LIMITS_LEVEL } from '../cluster/features.js';
 import {
   EVICTION_POLICIES,
   parseEvictionPolicy,
@@ -9,7 +8,7 @@ import {
 import type { Log } from '../runtime/env.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
-import { buildTopology, type Change, findTable, type State } from './model.js';
+import { type Change, findTable, type State } from './model.js';
 import { rejectIfManagerTable } from './validate.js';
 
 /** A smaller limit was probably meant in another unit than bytes. */
@@ -55,10 +54,5 @@ function planChange(state: State, name: string, change: TableLimitChange): Chang
     change.evictionPolicy === undefined ? evictionPolicy : parseEvictionPolicy(change.evictionPolicy),
   );
   if (limit.sizeLimitBytes === sizeLimitBytes && limit.evictionPolicy === evictionPolicy) return undefined;
-  if ((buildTopology(state).featureLevel ?? 0) < TABLE_LIMITS_LEVEL)
-    throw new PmError(
-      'FAILED_PRECONDITION',
-      'size limits are not available until all nodes have been upgraded; some nodes run an older version',
-    );
   return { putTable: { ...rest, ...limit } };
 }

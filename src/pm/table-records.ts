@@ -83,14 +83,13 @@ export function isChunked({ groups }: TableInfo): boolean {
 }
 
 /**
- * Returns the writes that replace the stored table. `supportsDeltas` is true if all PMs in the cluster can
- * read change records.
+ * Returns the writes that replace the stored table.
  *
  * Searches from the top layer down for one against which the delta is at most half that layer's size. The
  * delta then replaces all change records above that layer. If no layer qualifies, the table is written in
  * full.
  */
-export function tableWrites(table: TableInfo, stored: StoredTables, supportsDeltas: boolean): TableWrites {
+export function tableWrites(table: TableInfo, stored: StoredTables): TableWrites {
   const { tableId, name, slots, groups } = table;
   invariant(groups.length === slots, "a table's group count must equal its slot count", {
     name,
@@ -99,7 +98,7 @@ export function tableWrites(table: TableInfo, stored: StoredTables, supportsDelt
   });
   const layers = readLayers(tableId, stored);
   const changeKeys = allChangeKeys(tableId, stored);
-  const mayWriteDelta = supportsDeltas && slots > FULL_WRITE_SLOTS_MAX;
+  const mayWriteDelta = slots > FULL_WRITE_SLOTS_MAX;
   for (let below = mayWriteDelta ? layers.length - 1 : -1; below >= 0; below--) {
     const change = diffTable(layers[below]!.table, table);
     const value = change && encodeChange(change);

@@ -8,7 +8,6 @@
  */
 
 import { DATABASES_MAX, findDatabaseTable } from '../cluster/databases.js';
-import { SHARED_PASSWORD_LEVEL } from '../cluster/features.js';
 import { desiredMembers, desiredNodeIds, hasMember, INCARNATION_MAX } from '../cluster/group-members.js';
 import {
   DEFAULT_TABLE_ID,
@@ -25,7 +24,6 @@ import {
   acceptsReplicas,
   allGroups,
   type Change,
-  clusterFeatureLevel,
   DEFAULT_TABLE_NAME,
   DROPPED_TABLES_MAX,
   findTable,
@@ -40,7 +38,6 @@ import {
   targetReplicaCount,
 } from './replicas/replica-count.js';
 import { planResize } from './replicas/resize.js';
-import { requireSplitSupport } from './slots/split-merge-progress.js';
 import { type NewTable, rejectIfManagerTable } from './validate.js';
 
 export interface TableDefaults {
@@ -92,7 +89,6 @@ export function planCreateTable(
       'FAILED_PRECONDITION',
       'cannot create the table: no node is available to hold its replicas',
     );
-  if (desired.by === 'range') requireSplitSupport(state);
   const slots = desired.by === 'range' ? 1 : (desired.slots ?? SLOTS_DEFAULT);
   const isDefault = desired.name === DEFAULT_TABLE_NAME;
   const tableId = isDefault ? DEFAULT_TABLE_ID : nextUserTableId(state);
@@ -105,8 +101,7 @@ export function planCreateTable(
     mode,
     ...replicaCountFields(wanted, replicaCount),
     ...optionalFields,
-    ...(isDefault &&
-      clusterFeatureLevel(state) >= SHARED_PASSWORD_LEVEL && { sharesPassword: true as const }),
+    ...(isDefault && { sharesPassword: true as const }),
   };
   return planTableOnNodes(state, table, nodes, nodeRegistry);
 }

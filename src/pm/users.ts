@@ -5,12 +5,11 @@
  * The nodes interpret the ACL rules. PM only ensures that concurrent changes are not lost, that user names
  * are unique, and that no users exist while some node is too old to support them.
  */
-import { USERS_LEVEL } from '../cluster/features.js';
 import type { UserChange, UserInfo } from '../cluster/topology.js';
 import type { Log } from '../runtime/env.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
-import { buildTopology, type Change, DEFAULT_TABLE_NAME, findTable, type State } from './model.js';
+import { type Change, DEFAULT_TABLE_NAME, findTable, type State } from './model.js';
 
 /** These limits exist because all users are stored in one record and sent with every full topology. */
 const USERS_MAX = 1000;
@@ -61,11 +60,6 @@ function planUserChange(state: State, { name, before, after }: UserChange): Chan
 }
 
 function validateUsers(state: State, name: string, users: readonly UserInfo[]): void {
-  const { featureLevel = 0 } = buildTopology(state);
-  if (featureLevel < USERS_LEVEL)
-    throw preconditionError(
-      'ACL users are not available until all nodes have been upgraded; some nodes run an older version',
-    );
   if (name !== DEFAULT_TABLE_NAME && findTable(state, name) !== undefined)
     throw preconditionError(`the user name ${name} is reserved for the owner of table ${name}`);
   if (users.length > USERS_MAX)

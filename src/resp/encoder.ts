@@ -8,7 +8,6 @@
  * The `peer` dialect is RESP3 extended for replies between nodes, such that decoding returns exactly what was
  * encoded. It distinguishes the two kinds of null, because the receiving node may have to re-encode the reply
  * as RESP2. `pairs` and `keyed` replies are sent as maps preceded by an attribute that names their kind.
- * Older versions ignore the attribute and treat them as maps.
  *
  * Three reply kinds have no RESP type of their own. `pairs` is an array of two-element arrays in RESP3 and a
  * flat array in RESP2, as in ZRANGE WITHSCORES. `keyed` is a map in RESP3 and an array of two-element arrays

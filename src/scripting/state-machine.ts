@@ -24,7 +24,7 @@ const readLuaWasm = (): Uint8Array => readFileSync(createRequire(import.meta.url
 const runner = new ScriptRunner(readLuaWasm, { version: redisVersion, hasClock: true });
 /**
  * Runs log entries whose feature level (the cluster version that they were proposed with) is below
- * `REDIS_74_LEVEL`. Replicas on older releases apply the same entries, so this VM's memory must match theirs
+ * `REDIS_74_LEVEL`. Older releases have applied the same entries, so this VM's memory must match theirs
  * byte for byte.
  */
 const legacyRunner = new ScriptRunner(readLuaWasm, { version: '7.2.6', hasClock: false });

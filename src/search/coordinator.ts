@@ -26,10 +26,8 @@ import {
   type IndexWrite,
   type ListRequest,
   type ListResult,
-  POSTING_TIMEOUT_MS,
   type QueryResult,
   type ReadRequest,
-  requirePostingScorer,
   type SlotAnswer,
   type SlotInfo,
   type SlotQuery,
@@ -69,16 +67,12 @@ export interface SearchTable {
   readonly tableId: number;
   readonly env: Env;
   readonly user: string;
-  /** False while some nodes are too old for the requests that came with segments. */
-  readonly hasSegments: boolean;
   /** Talks to the table's first slot or to all of them, and starts over if they are split or merged in the meantime. */
   exchange<Result>(
     kind: 'search' | 'index',
     to: 'first' | 'all',
     talk: (ask: Ask, slot: number, slotCount: number) => Promise<Result>,
   ): Promise<readonly Result[]>;
-  /** Throws if some nodes are too old to honor the option. */
-  requireOption(name: string): void;
   /** Runs a single-key command as if the client had sent it. */
   execute(argv: Args): Promise<Reply>;
   /** Deletes a key unless it has left the index, is locked or has moved. The reply is the number of deleted keys. */
@@ -158,7 +152,7 @@ export class Coordinator {
       const catalog = {
         ...changed,
         version: Math.max(changed.version, current.version) + 1,
-        ...(this.table.hasSegments && { nonce: this.table.env.random.u32() }),
+        nonce: this.table.env.random.u32(),
       };
       const write: IndexWrite = { kind: 'setCatalog', catalog, expectedSignature: signatureOf(current) };
       const [isApplied] = await this.send<boolean>('index', 'first', write);
@@ -201,23 +195,21 @@ export class Coordinator {
 
   /** Runs a query in every slot, and returns the hits of its page. `plan` may be called several times. */
   async query(name: string, plan: (index: IndexDefinition) => SlotQuery): Promise<MergedResult> {
-    const { env, hasSegments } = this.table;
+    const { env } = this.table;
     let request!: SlotQuery;
     let query!: Query;
-    const isDeep = (): boolean =>
-      hasSegments && query.knn === undefined && (request.offset ?? 0) >= DEEP_OFFSET;
+    const isDeep = (): boolean => query.knn === undefined && (request.offset ?? 0) >= DEEP_OFFSET;
     const toRead = (changes: Partial<SlotQuery>): ReadRequest => ({
       kind: 'query',
       query: {
         ...request,
         ...changes,
-        timeoutMs: hasSegments ? this.remainingMs : Math.min(this.remainingMs, POSTING_TIMEOUT_MS),
+        timeoutMs: this.remainingMs,
       },
     });
     const first = await this.readSlots<QueryResult>(name, (definition) => {
       request = plan(definition);
       query = parseQuery(definition, request);
-      if (!hasSegments) requirePostingScorer(request);
       const sortName = request.sortBy?.name;
       if (
         sortName !== undefined &&
@@ -262,12 +254,11 @@ export class Coordinator {
     return { index, query, total: sumOf(results, ({ total }) => total), hits };
   }
 
-  /** Returns the results of all slots, or undefined if some are too old for the request. */
+  /** Returns the results of all slots, or undefined if the index is still being rebuilt in some. */
   async list<Item>(
     name: string,
     plan: (index: IndexDefinition) => ListRequest,
   ): Promise<readonly ListResult<Item>[] | undefined> {
-    if (!this.table.hasSegments) return undefined;
     const { results } = await this.readSlots<ListResult<Item> | null>(name, (index) => {
       const request = { ...plan(index), timeoutMs: this.remainingMs };
       return () => request;
@@ -310,13 +301,11 @@ export class Coordinator {
 
   /** Repeats the request until the slot has sent all parts of its result. */
   private async readSlot<Result>(ask: Ask, read: SlotRead): Promise<SlotAnswer<Result>> {
-    const { env, hasSegments } = this.table;
+    const { env } = this.table;
     const newId = (): number => env.random.u32() * 2 ** 20 + env.random.below(2 ** 20);
     for (let [id, hits] = [newId(), [] as unknown[]]; ;) {
       const reply = requireMessage(
-        await this.inTime(
-          ask(encodeMessage(hasSegments ? { ...read, call: { id, received: hits.length } } : read)),
-        ),
+        await this.inTime(ask(encodeMessage({ ...read, call: { id, received: hits.length } }))),
       );
       const answer = fromReply<SlotAnswer<Partial<ListResult<unknown>> | null>>(reply);
       if ('isLost' in answer) [id, hits] = [newId(), []];

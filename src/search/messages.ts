@@ -167,7 +167,7 @@ export interface QueryResult extends ListResult<Hit> {
 export function requirePostingScorer({ isScored, scorer = 'BM25STD' }: SlotQuery): void {
   if (isScored && scorer !== 'BM25STD' && scorer !== 'BM25')
     throw new CommandError(
-      `ERR the scorer ${scorer} is not available until all nodes are upgraded and the index is rebuilt; use BM25STD`,
+      `ERR the scorer ${scorer} is not available until the index is rebuilt; use BM25STD`,
     );
 }
 

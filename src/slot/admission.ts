@@ -22,7 +22,6 @@
  * - The requests of one session pass each stage in arrival order.
  */
 
-import { CALL_FLAGS_LEVEL } from '../cluster/features.js';
 import { NO_MEMBER } from '../raft/message.js';
 import { invariant } from '../util/assert.js';
 import {
@@ -70,7 +69,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     private readonly slot: ServedSlot<R>,
     private readonly channels: BlockedClientNotifier,
   ) {
-    this.reroutedSessions = new ReroutedSessions(slot.env, slot.peers);
+    this.reroutedSessions = new ReroutedSessions(slot.env);
     this.lockQueue = new LockQueue(slot, this);
     this.requests = new RequestTracker(slot, this);
     this.reads = new Reads(slot, this.requests, this.lockQueue);
@@ -110,9 +109,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   /** Only running a script shows whether it needs space, so it is told about the shortage instead of being rejected. */
   private flagScript(request: SlotRequest<R>, shortage: SpaceShortage): SlotRequest<R> | undefined {
     const { body } = request;
-    const { peers, stateMachine } = this.slot;
-    if (body.kind === 'step' || checksOwnSpace(body) || peers.featureLevel() < CALL_FLAGS_LEVEL)
-      return undefined;
+    const { stateMachine } = this.slot;
+    if (body.kind === 'step' || checksOwnSpace(body)) return undefined;
     const others = body.commands.filter((argv) => stateMachine.undeclaredKeys?.(argv) !== 'claimed');
     if (others.length === body.commands.length || others.some((argv) => stateMachine.mayNeedSpace?.(argv)))
       return undefined;

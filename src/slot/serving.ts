@@ -139,8 +139,7 @@ export class Serving<R> implements ApplyListener<R> {
     this.sendInvalidations();
     if (!shouldPublish) return;
     this.publishedIndex = index;
-    const isInherited = term < this.lastLeaderTerm;
-    this.channels.publish(this.slot.descriptor.groupId, execution.notices, { index, term, isInherited });
+    this.channels.publish(this.slot.descriptor.groupId, execution.notices, { index, term });
   }
 
   keyspaceEventsEnabled(entry: LogPosition): boolean {

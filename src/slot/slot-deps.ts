@@ -107,7 +107,7 @@ export interface SlotStorage<S> {
     'shouldStallWrites' | 'writePressure' | 'isNearlyFull' | 'isUncommittedFull' | 'exclusive' | 'runRound'
   >;
   /** `rejects` returns true if the disks of the slot's Raft group are too full for this write. */
-  readonly pressure: { rejects(slot: S, body: RequestBody, cluster: { featureLevel(): number }): boolean };
+  readonly pressure: { rejects(slot: S, body: RequestBody): boolean };
   /** Returns true if the tail of the log must not expire, because the next incremental backup will read it. */
   readonly backupsNeedLog?: (() => boolean) | undefined;
 }
@@ -139,10 +139,7 @@ export interface SlotPeers<S> {
 }
 
 /** The log entry that produced some notices. */
-export interface NoticeSource extends LogPosition {
-  /** True if an earlier leader proposed the entry, and may have published its notices too. */
-  readonly isInherited: boolean;
-}
+export type NoticeSource = LogPosition;
 
 /** Sends push notifications (anything other than the reply to a request) to clients on any node. */
 export interface SlotPubSub extends BlockedClientNotifier {

@@ -459,7 +459,7 @@ export class Slot<R>
   }
 
   isDiskFullFor(body: RequestBody): boolean {
-    return this.disks.pressure.rejects(this, body, this.peers);
+    return this.disks.pressure.rejects(this, body);
   }
 
   report(event: SlotEvent): void {

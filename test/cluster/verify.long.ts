@@ -71,7 +71,6 @@ async function corrupt(node: number): Promise<void> {
     files: nodeFiles(root),
     settings: VALUE_LOG_SETTINGS,
     layout: ROW_LAYOUT,
-    mayCreate: () => true,
   });
   const [stored] = (await readStoredStates(engine)).byReplica.values();
   const key = recordKey(stored!.stateId, keyHashesOf(Buffer.from(VICTIM)), Buffer.from(VICTIM));

@@ -14,6 +14,7 @@ import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { CommandExecutor } from '../../src/node/txn/command-executor.js';
 import { DistTxnTables } from '../../src/node/txn/dist-txn-tables.js';
+import { WholeSlotReader } from '../../src/node/txn/whole-slot-reader.js';
 import { array, bulk, NULL, type Reply } from '../../src/resp/reply.js';
 import { type Env, silentLog, yieldToEventLoop } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
@@ -170,7 +171,12 @@ export class ColdSlot {
         return array(rows.map((row) => (row === undefined ? NULL : bulk(row))));
       },
     });
-    const executor = new CommandExecutor(tables, undefined, {
+    // Commands that read whole slots are not measured here.
+    const wholeSlots = new WholeSlotReader(undefined, () =>
+      Promise.reject(new Error('a whole slot was read')),
+    );
+    wholeSlots.load = async () => false;
+    const executor = new CommandExecutor(tables, wholeSlots, {
       accessHistories: { of: () => undefined },
       env,
       stateMachine: this.machine,

@@ -26,44 +26,36 @@ const EXCLUDED_COMMANDS = {
 
 /** The feature levels (without `_LEVEL`) and the admin calls that each part of the test exercises. */
 const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', string>> = {
-  'every seed':
-    'FEATURE VALUE_LOG CLUSTER_CLOCK GetCluster ListNodes ListSlots ListOperations Verify CONSISTENCY_CHECK FAST_DIGEST',
+  'every seed': 'FEATURE CLUSTER_CLOCK GetCluster ListNodes ListSlots ListOperations Verify FAST_DIGEST',
   stream: 'STREAMS_8 XDELEX_PENDING',
   bloom: 'PROBABILISTIC_TYPES',
-  transactions: 'DIST_TXN SHARED_LOCKS READ_VALIDATION PATTERN_CLAIMS',
-  indexes: 'SEARCH SEGMENTS SKIP_INITIAL_SCAN TXN_DROPS_INDEXES',
+  transactions: 'PATTERN_CLAIMS',
+  indexes: 'SEGMENTS',
   hash: 'UNCHANGED_HASH_WRITES HGETEX_DELETION',
-  'async tables': 'TERM_QUERY',
-  'size limits': 'TABLE_LIMITS MEASURED_USAGE ACCESS_HISTORY SetTableLimit',
-  acl: 'USERS',
-  split: 'SPLITS EXPECTED_RANGE RANGE_CHECK TABLE_CHANGES SplitSlot',
+  'size limits': 'TABLE_LIMITS SetTableLimit',
+  split: 'RANGE_CHECK SplitSlot',
   merge: 'MergeSlot',
   move: 'MoveSlot',
   transfer: 'TransferLeader',
-  kill: 'WRITE_IDS READ_VETTING LOGGED_REJECTIONS',
   compaction: 'Compact',
   'create table': 'CreateTable',
   'drop table': 'DropTable',
 };
 
 const EXCLUDED_FEATURES = {
-  'matter only between versions': 'FIRST SCRIPT_LEVEL_CHECK NEW_DUMP_FORMATS CORRUPT_REJECTION',
+  'matter only between versions': 'FIRST SCRIPT_LEVEL_CHECK NEW_DUMP_FORMATS',
   'consist of the splits, merges and moves above':
     'SetTableSlots UpdateTable DrainNode DrainMachine ActivateNode Rebalance ReplaceNode RemoveNode CancelOperation',
-  'act only on a table that is closed to clients': 'TABLE_RESTORE',
-  'matter only to a table that rejects writes, or to the choice of keys to evict': 'CALL_FLAGS',
   'need large collections, and are tested in test/slot/collection-size.test.ts':
     'MEASURED_TRIMS MEMBER_REBUILD',
+  'need extreme values, and are tested in test/commands/tdigest-means.test.ts': 'FINITE_MEANS',
   'need large elements, and are tested in test/commands/collection-scan.test.ts': 'SIZED_SCANS',
   'need a scan of a range-partitioned table in a script, and are tested in test/sim/range-scan-cursors.test.ts':
     'LOCAL_CURSORS',
   'need hundreds of megabytes, and are tested in test/scripting/sandbox.test.ts': 'SCRIPT_COPY_LIMIT',
-  'need many keys, and are forced in test/everything/batched-records.long.ts': 'LOCK_WITHOUT_RECORDS',
-  'may lose data by design': 'UNSAFE_RECOVERY RECOVERY_FENCE RecoverSlot',
-  'belong to Pub/Sub': 'PUBSUB MESSAGE_TAKEOVER MESSAGE_BACKLOG INVALIDATION_TABLE',
-  'manage credentials': 'CA_ROTATION SHARED_PASSWORD ShareDefaultPassword SetTablePassword DropUser',
-  'affect neither keys nor replies':
-    'ADVISORY_RISKS BUILT_IN_PM TRACES ListTables MeasureTable GetActivity GetBoard GetBoardView',
+  'may lose data by design': 'RecoverSlot',
+  'manage credentials': 'SHARED_PASSWORD ShareDefaultPassword SetTablePassword DropUser',
+  'affect neither keys nor replies': 'ListTables MeasureTable GetActivity GetBoard GetBoardView',
 };
 
 const namesIn = (...lists: Record<string, string>[]) =>

@@ -32,7 +32,6 @@ const SPEEDUP = 10;
 const read = (path: string): string => readFileSync(path, 'utf8');
 
 interface Variant {
-  readonly isOldRelease?: boolean;
   readonly hasNoCaKey?: boolean;
 }
 
@@ -59,7 +58,7 @@ class TestNode {
     return MemberKeys.open(this.paths.directory, `cluster/${this.nodeId}`);
   }
 
-  async start({ isOldRelease, hasNoCaKey }: Variant = {}): Promise<void> {
+  async start({ hasNoCaKey }: Variant = {}): Promise<void> {
     const { nodePem, ca, caKey, token, directory } = this.paths;
     const tls = { tlsCertFile: nodePem, tlsKeyFile: nodePem, tlsCaFile: ca, tlsCaKeyFile: caKey };
     const files = { ...tls, clusterTokenFile: token, dataDir: directory };
@@ -85,8 +84,7 @@ class TestNode {
     const agent = new TrustAgent({ ...this.exchangeOptions, files: agentFiles });
     this.agent = agent;
     const [server, uncertified] = [new Server(), new Server()];
-    if (isOldRelease) agent.stop();
-    else serveTrust(agent, { server, uncertified }, { security, env });
+    serveTrust(agent, { server, uncertified }, { security, env });
     new JoinHandler({
       ...{ env, security, files, otherLeader: () => undefined, managers: () => [] },
       members: () => ({ nodes: [], isLivenessKnown: true, isAlive: () => true }),
@@ -120,7 +118,6 @@ class TestCluster {
   readonly directory = temporaryDirectory();
   readonly nodes: TestNode[] = [];
   readonly removed = new Set<TestNode>();
-  featureLevel = 7;
 
   static async start(t: TestContext, variants: readonly Variant[]): Promise<TestCluster> {
     const cluster = new TestCluster();
@@ -146,7 +143,7 @@ class TestCluster {
     const nodes = this.nodes
       .filter((node) => !this.removed.has(node))
       .map(({ nodeId, port }) => ({ nodeId, name: `node-${nodeId}`, host: '127.0.0.1', managerPort: port }));
-    return { nodes, featureLevel: this.featureLevel } as unknown as Topology;
+    return { nodes } as unknown as Topology;
   }
 
   /** Models the peer transport: both nodes must be up and trust a common CA. */
@@ -255,14 +252,10 @@ test('a node whose CA files were copied from a member issues itself a certificat
 });
 
 test('a cluster that cannot be rotated is left unchanged, and the error gives the reason', async (t) => {
-  const cluster = await TestCluster.start(t, [{}, { isOldRelease: true }, {}]);
+  const cluster = await TestCluster.start(t, [{}, {}, {}]);
   const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode];
   const old = a.secrets;
-  await assert.rejects(a.agent.rotate(ignore), /node-2 \(2\): it runs an earlier version of Talus/);
   await b.stop!();
-  cluster.featureLevel = 6;
-  await assert.rejects(a.agent.rotate(ignore), /some nodes run an earlier version of Talus/);
-  cluster.featureLevel = 7;
   await b.start({ hasNoCaKey: true });
   await assert.rejects(
     a.agent.rotate(ignore),

@@ -5,12 +5,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { DiskPressure } from '../../src/node/replicas/disk-pressure.js';
 import type { Entry, Message } from '../../src/raft/message.js';
 import { DISK_CRITICAL, DISK_FULL, DISK_LOW, DISK_OK, type DiskState } from '../../src/storage/disk-space.js';
 
-const CLUSTER = { featureLevel: () => FEATURE_LEVEL };
 const CONFIGURATION = {
   voters: [1, 2, 3],
   votersOutgoing: [],
@@ -35,9 +33,7 @@ function diskPressure(own: DiskState, second: DiskState, third: DiskState): Disk
 
 function rejectedCommands(pressure: DiskPressure): string[] {
   const lines = ['SET a 1', 'HSET h f 1', 'INCR n', 'DEL a', 'UNLINK a', 'EXPIRE a 1', 'LPOP l', 'FLUSHALL'];
-  return lines.filter((line) =>
-    pressure.rejects({ status: { configuration: CONFIGURATION } }, batch(line), CLUSTER),
-  );
+  return lines.filter((line) => pressure.rejects({ status: { configuration: CONFIGURATION } }, batch(line)));
 }
 
 test('one low disk out of three causes no rejections', () => {
@@ -55,14 +51,8 @@ test('with a majority of disks low, only writes that free space are accepted', (
     assert.deepEqual(rejectedCommands(low), ['SET a 1', 'HSET h f 1', 'INCR n']);
   }
   const low = diskPressure(DISK_LOW, DISK_LOW, DISK_OK);
-  assert.equal(
-    low.rejects({ status: { configuration: CONFIGURATION } }, batch('DEL a', 'SET b 1'), CLUSTER),
-    true,
-  );
-  assert.equal(
-    low.rejects({ status: { configuration: CONFIGURATION } }, batch('DEL a', 'GET b'), CLUSTER),
-    false,
-  );
+  assert.equal(low.rejects({ status: { configuration: CONFIGURATION } }, batch('DEL a', 'SET b 1')), true);
+  assert.equal(low.rejects({ status: { configuration: CONFIGURATION } }, batch('DEL a', 'GET b')), false);
 });
 
 test('all writes are rejected if the local disk or a majority of disks is critical', () => {

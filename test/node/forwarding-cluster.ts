@@ -1,12 +1,11 @@
 /** The view of the cluster for a `Forwarder` whose peers are all reachable, and whose writes get no ids. */
 import assert from 'node:assert/strict';
-import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { ForwardingCluster, LocalSlots } from '../../src/node/routing/forwarder.js';
 import { UNKNOWN_PROGRESS } from '../../src/slot/apply/term-history.js';
 
 export const CLUSTER: ForwardingCluster = {
   nodeId: 1,
-  topology: () => ({ featureLevel: FEATURE_LEVEL, locate: () => undefined }),
+  topology: () => ({ locate: () => undefined }),
   isReachable: () => true,
   usesWriteIds: () => false,
   nodesWithLog: () => [],

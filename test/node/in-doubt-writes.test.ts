@@ -181,17 +181,17 @@ function submitRead(harness: RouterHarness, text: string): void {
 const accesses = ({ sent }: RouterHarness) =>
   sent.map(({ commandText, request }) => `${request.access} ${commandText}`);
 
-test('a cheap read between two writes is logged, and any other read waits for the writes before it', async () => {
+test('a predictable read between two writes is logged, and any other read waits for the writes before it', async () => {
   const harness = withLeader('a');
   submitRead(harness, 'GET k');
   assert.deepEqual(accesses(harness), ['write a']);
   harness.submit('write', 'b');
-  submitRead(harness, 'HGETALL k');
+  submitRead(harness, 'SRANDMEMBER k');
   harness.submit('write', 'c');
   assert.deepEqual(accesses(harness), ['write a', 'write GET k', 'write b']);
   for (const sent of [...harness.sent]) harness.done(sent);
   await harness.clock.pass(10);
-  assert.deepEqual(accesses(harness).slice(3), ['read HGETALL k']);
+  assert.deepEqual(accesses(harness).slice(3), ['read SRANDMEMBER k']);
   harness.done(harness.sent[3]!);
   await harness.clock.pass(10);
   assert.deepEqual(accesses(harness).slice(4), ['write c']);

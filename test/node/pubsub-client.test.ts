@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FIRST_LEVEL } from '../../src/cluster/features.js';
 import { bulk } from '../../src/resp/reply.js';
 import { SessionHarness, table } from './session-harness.js';
 
@@ -98,13 +97,4 @@ test('a client receives messages even with CLIENT REPLY OFF', async () => {
   await client.send('HELLO 3', 'CLIENT REPLY OFF');
   assert.equal(await client.send('PING', 'SUBSCRIBE a'), '>3|$9|subscribe|$1|a|:1');
   assert.equal(await client.send('PUBLISH a x'), '>3|$7|message|$1|a|$1|x');
-});
-
-test('Pub/Sub is rejected until all nodes are upgraded from the first version', async () => {
-  const harness = createHarness();
-  const client = harness.connect();
-  harness.publish(2, [table(0, 'default', 16)], FIRST_LEVEL);
-  for (const line of ['SUBSCRIBE a', 'PUBLISH a b', 'PUBSUB NUMSUB a'])
-    assert.match(await client.send(line), /^-ERR \w+ needs all nodes to be upgraded/);
-  assert.equal(await client.send('UNSUBSCRIBE'), '*3|$11|unsubscribe|$-1|:0');
 });

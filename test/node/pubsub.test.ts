@@ -1,7 +1,6 @@
 /** Tests Pub/Sub across several nodes, over connections that the test opens and breaks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { KeyspaceEventConfig } from '../../src/node/pubsub/keyspace-events.js';
 import { PubSub } from '../../src/node/pubsub/pubsub.js';
 import type { Subscriber } from '../../src/node/pubsub/subscriptions.js';
@@ -50,10 +49,7 @@ class Mesh {
   frames = 0;
   private processes = 0;
 
-  constructor(
-    count: number,
-    public featureLevel = FEATURE_LEVEL,
-  ) {
+  constructor(count: number) {
     for (let nodeId = 1; nodeId <= count; nodeId++) this.start(nodeId);
     for (let from = 1; from <= count; from++)
       for (let to = 1; to <= count; to++) if (from !== to) this.connect(from, to);
@@ -91,7 +87,6 @@ class Mesh {
       epoch: 1,
       nodes: [],
       tables: [table(0, 'default', 1), table(7, 'orders', 1)],
-      featureLevel: this.featureLevel,
     });
   }
 
@@ -271,21 +266,6 @@ test('subscribers are counted across the cluster', async () => {
   assert.deepEqual(await counts, [3, 1, 0]);
 });
 
-test('no frames are sent until all nodes are upgraded to a version with Pub/Sub', async () => {
-  const mesh = new Mesh(0);
-  mesh.featureLevel = 1;
-  for (const nodeId of [1, 2]) mesh.start(nodeId);
-  mesh.connect(1, 2);
-  mesh.connect(2, 1);
-  await mesh.settle();
-  assert.equal(mesh.frames, 0);
-  mesh.featureLevel = 2;
-  for (const pubsub of mesh.nodes.values())
-    pubsub.topologyChanged({ topology: { nodes: [{ nodeId: 1 }, { nodeId: 2 }] } });
-  await mesh.subscribe(1, new RecordingSubscriber(), topic('a'));
-  assert.equal(await mesh.publish(2, topic('a'), 'x'), 1);
-});
-
 test('the keyspace event setting spreads to all nodes, and events carry their database number', async () => {
   const mesh = new Mesh(2);
   const [one, two] = [mesh.events(1), mesh.events(2)];
@@ -339,45 +319,32 @@ test('frames round-trip', () => {
   }
 });
 
-for (const [featureLevel, expected] of [
-  [8, ['1', '2', '3', '4', 'again']],
-  [7, ['1', '2', '3', '4', 'again']],
-  [6, ['1', '2', '4', 'again']],
-] as const) {
-  test(`at feature level ${featureLevel}, no message arrives twice when a new leader inherits entries`, async () => {
-    const mesh = new Mesh(3, featureLevel);
-    const subscribers = [new RecordingSubscriber(), new RecordingSubscriber(), new RecordingSubscriber()];
-    for (const [at, subscriber] of subscribers.entries())
-      await mesh.subscribe(at + 1, subscriber, topic('c'));
-    const publish = async (
-      nodeId: number,
-      text: string,
-      term: number,
-      index: number,
-      isInherited = false,
-    ) => {
-      const notice = { channel: Buffer.from('c'), payload: Buffer.from(text), isSharded: false };
-      mesh.nodes.get(nodeId)!.publishNotices([notice], 1, { term, index, isInherited });
-      await mesh.settle();
-    };
-    await publish(1, '1', 1, 1);
-    await publish(1, '2', 1, 2);
-    await publish(2, '2', 1, 2, true);
-    await publish(2, '3', 1, 3, true);
-    await publish(2, '4', 2, 4);
-    // After a rollback, an index is reused in a later term.
-    await publish(3, 'again', 3, 4);
-    for (const { messages } of subscribers)
-      assert.deepEqual(
-        messages,
-        expected.map((text) => `message c ${text}`),
-      );
-  });
-}
+test('no message arrives twice when a new leader inherits entries', async () => {
+  const mesh = new Mesh(3);
+  const subscribers = [new RecordingSubscriber(), new RecordingSubscriber(), new RecordingSubscriber()];
+  for (const [at, subscriber] of subscribers.entries()) await mesh.subscribe(at + 1, subscriber, topic('c'));
+  const publish = async (nodeId: number, text: string, term: number, index: number) => {
+    const notice = { channel: Buffer.from('c'), payload: Buffer.from(text), isSharded: false };
+    mesh.nodes.get(nodeId)!.publishNotices([notice], 1, { term, index });
+    await mesh.settle();
+  };
+  await publish(1, '1', 1, 1);
+  await publish(1, '2', 1, 2);
+  await publish(2, '2', 1, 2);
+  await publish(2, '3', 1, 3);
+  await publish(2, '4', 2, 4);
+  // After a rollback, an index is reused in a later term.
+  await publish(3, 'again', 3, 4);
+  for (const { messages } of subscribers)
+    assert.deepEqual(
+      messages,
+      ['1', '2', '3', '4', 'again'].map((text) => `message c ${text}`),
+    );
+});
 
 /** Returns two nodes, and a subscriber to channel `c` on node 1. */
-async function subscribedPair(featureLevel?: number): Promise<[Mesh, RecordingSubscriber]> {
-  const [mesh, subscriber] = [new Mesh(2, featureLevel), new RecordingSubscriber()];
+async function subscribedPair(): Promise<[Mesh, RecordingSubscriber]> {
+  const [mesh, subscriber] = [new Mesh(2), new RecordingSubscriber()];
   await mesh.subscribe(1, subscriber, topic('c'));
   return [mesh, subscriber];
 }
@@ -396,7 +363,7 @@ test('messages and keyspace events are resent once and in order after a connecti
   mesh.disconnect(1, 2);
   await mesh.publish(2, topic('c'), 'while down');
   const event = { key: Buffer.from('k'), eventClass: '$', event: 'set' };
-  mesh.nodes.get(2)!.publishNotices([event], 1, { term: 1, index: 1, isInherited: false });
+  mesh.nodes.get(2)!.publishNotices([event], 1, { term: 1, index: 1 });
   await mesh.settle(5000);
   mesh.connect(1, 2);
   await mesh.publish(2, topic('c'), 'while resuming');
@@ -459,25 +426,6 @@ test('if messages cannot be resent, only the subscribers that could have receive
   mesh.connect(1, 2);
   await mesh.settle();
   assert.deepEqual([early.messages, late.messages], [['lost'], []]);
-});
-
-test('no message is lost or repeated while the nodes learn of an upgrade, in either order', async () => {
-  for (const order of [
-    [1, 2],
-    [2, 1],
-  ]) {
-    const [mesh, subscriber] = await subscribedPair(7);
-    await mesh.publish(2, topic('c'), '0');
-    mesh.featureLevel = FEATURE_LEVEL;
-    for (const nodeId of order) {
-      mesh.nodes.get(nodeId)!.topologyChanged({ topology: { nodes: [{ nodeId: 1 }, { nodeId: 2 }] } });
-      await mesh.publish(2, topic('c'), `${nodeId}`);
-    }
-    assert.deepEqual(
-      subscriber.messages,
-      [0, ...order].map((text) => `message c ${text}`),
-    );
-  }
 });
 
 test('matching a long backlog against many patterns does not block the event loop', async () => {

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { READ_VETTING_LEVEL } from '../../src/cluster/features.js';
 import type { TableInfo } from '../../src/cluster/topology.js';
 import type { Args, CommandSpec } from '../../src/commands/core/command-spec.js';
 import { isWrite, type Request, resolveCommand } from '../../src/commands/core/command-table.js';
@@ -75,7 +74,6 @@ test('a command whose keys were split apart waits for an earlier command, even i
 test('only the first command of a pipeline is sent as following none, also when it is rerouted', () => {
   const client = new Client();
   const { harness } = client;
-  harness.featureLevel = READ_VETTING_LEVEL;
   for (const value of [1, 2]) client.send(`SET ${left} ${value}`);
   for (const sent of harness.sent.slice()) harness.rejected(sent, 'moved');
   const flags = harness.sent.map(({ request }) => request.followsInFlight === true);

@@ -4,7 +4,6 @@
  */
 
 import assert from 'node:assert/strict';
-import { WRITE_IDS_LEVEL } from '../../src/cluster/features.js';
 import type { TableInfo } from '../../src/cluster/topology.js';
 import { type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import { Forwarder, type Leadership, type RemovalProof } from '../../src/node/routing/forwarder.js';
@@ -54,7 +53,6 @@ export class RouterHarness {
   /** The queries about writes in doubt that were sent to peers. */
   readonly outcomeQueries: { readonly peer: number; readonly query: OutcomeQuery }[] = [];
   usesWriteIds = false;
-  featureLevel = WRITE_IDS_LEVEL;
   localApplied: ApplyProgress | undefined;
   readonly replies: string[] = [];
   members: readonly number[] = [2, 3];
@@ -97,7 +95,7 @@ export class RouterHarness {
       slots,
       {
         nodeId: SELF,
-        topology: () => ({ featureLevel: this.featureLevel, locate: () => undefined }),
+        topology: () => ({ locate: () => undefined }),
         isReachable: (nodeId) => !this.unreachable.has(nodeId) && !this.silent.has(nodeId),
         usesWriteIds: () => this.usesWriteIds,
         nodesWithLog: () => this.members,

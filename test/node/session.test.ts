@@ -2,10 +2,13 @@
  * Tests client connections end to end: the standalone and cluster ports, SCAN across slots, transactions and
  * error replies.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { FIRST_LEVEL } from '../../src/cluster/features.js';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import type { SlotCommand } from '../../src/commands/core/command-spec.js';
+import { lookupCommand } from '../../src/commands/core/command-table.js';
 import { hash14 } from '../../src/slot/model/hash-slot.js';
 import { SELF } from './router-harness.js';
 import { type Client, SessionHarness, slotOf, table } from './session-harness.js';
@@ -137,10 +140,14 @@ test('FLUSHALL on the cluster port also empties databases that other nodes lead'
   await pending;
 });
 
-test('newer commands are rejected until all nodes are upgraded, and other commands work', async () => {
+test('newer commands are rejected until all nodes are upgraded, and other commands work', async (context) => {
+  const spec = lookupCommand([Buffer.from('sinterstore')]) as SlotCommand;
+  const { level } = spec;
+  Object.assign(spec, { level: FEATURE_LEVEL });
+  context.after(() => Object.assign(spec, { level }));
   const harness = new SessionHarness(table(0, 'default', 1));
   const client = harness.connect();
-  harness.publish(2, [table(0, 'default', 1)], FIRST_LEVEL);
+  harness.publish(2, [table(0, 'default', 1)], FEATURE_LEVEL - 1);
   assert.equal(await client.send('SADD s a', 'SMEMBERS s'), ':1|*1|$1|a');
   assert.match(await client.send('SINTERSTORE t s'), /^-ERR SINTERSTORE in this form needs all nodes/);
   harness.publish(3, [table(0, 'default', 1)]);

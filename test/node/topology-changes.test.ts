@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
 import type { TableInfo, Topology } from '../../src/cluster/topology.js';
 import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-change.js';
 import { TOPOLOGY_CHANGES_DIRECTORY, TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
@@ -27,13 +26,12 @@ function messageOf(before: Topology, after: Topology): Buffer {
   return responseSerialize({ change: encodeTopologyChange(diffTopology(before, after)) });
 }
 
-test('changes on the wire reproduce the topology, in a format that the previous release can read if necessary', () => {
-  for (const level of [TABLE_CHANGES_LEVEL - 1, TABLE_CHANGES_LEVEL]) {
-    const history = new TopologyHistory(level, 4, level);
+test('changes on the wire reproduce the topology', () => {
+  for (const seed of [5, 6]) {
+    const history = new TopologyHistory(seed, 4);
     let received = history.topology;
     for (let count = 0; count < 200; count++) {
       const { change } = responseDeserialize(messageOf(history.topology, history.next())) as SessionResponse;
-      if (level < TABLE_CHANGES_LEVEL) assert.deepEqual(change!.tableChanges, []);
       received = applyTopologyChange(received, decodeTopologyChange(change!));
       assert.deepEqual(received, history.topology);
     }

@@ -28,9 +28,15 @@ export class TopologyHistory {
   lastGroupId = 0;
   private readonly rng: Random;
 
-  constructor(seed: number, slots: number, featureLevel = FEATURE_LEVEL) {
+  constructor(seed: number, slots: number) {
     this.rng = seededRandom(seed, 0x7090);
-    this.topology = { clusterId: 'c', epoch: 1, featureLevel, nodes: [], tables: [this.newTable(0, slots)] };
+    this.topology = {
+      clusterId: 'c',
+      epoch: 1,
+      featureLevel: FEATURE_LEVEL,
+      nodes: [],
+      tables: [this.newTable(0, slots)],
+    };
   }
 
   next(events: readonly TopologyEvent[] = TOPOLOGY_EVENTS): Topology {

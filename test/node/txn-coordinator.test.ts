@@ -47,7 +47,7 @@ test('a read-only transaction is rejected if a new coordinator leader may have r
       ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
       accessHistories: { of: () => undefined },
       distTxn,
-      locks: declaredLocks(distTxn, stateMachine, () => TABLE, true),
+      locks: declaredLocks(distTxn, stateMachine, () => TABLE),
       deadlineMs: 1000,
       nowMs: () => 1,
       readInternal: () => undefined,
@@ -98,7 +98,7 @@ test('a slot checks an expiring watched key again if its record was fetched afte
     ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, distTxn },
     topology: new TopologyView({ ...topology.topology, featureLevel: FEATURE_LEVEL }),
     accessHistories: { of: () => undefined },
-    locks: declaredLocks(distTxn, stateMachine, () => TABLE, true),
+    locks: declaredLocks(distTxn, stateMachine, () => TABLE),
     deadlineMs: 1000,
     // The key expires on the clock of its own slot only.
     nowMs: () => 1,
@@ -116,7 +116,7 @@ test('a slot checks an expiring watched key again if its record was fetched afte
   assert.deepEqual(outcome, conflict);
 });
 
-test('an optimistic read of two slots reads the coordinator, then the other slot, and then validates the coordinator', async () => {
+test('an optimistic read of two slots reads the coordinator, then the other slot, and then validates both', async () => {
   const requests: string[] = [];
   const commands = ['a', 'b', 'c', 'd'].map((key) => {
     return { tableId: 0, argv: [Buffer.from('GET'), Buffer.from(key)] };
@@ -134,7 +134,7 @@ test('an optimistic read of two slots reads the coordinator, then the other slot
       keyspaceEventsEnabled: false,
       mayWrite: false,
     },
-    locks: declaredLocks(distTxn, stateMachine, () => TABLE, true),
+    locks: declaredLocks(distTxn, stateMachine, () => TABLE),
     nowMs: () => 1,
     readInternal: () => undefined,
     cursorsOf: () => new ScanCursors(0),
@@ -151,7 +151,7 @@ test('an optimistic read of two slots reads the coordinator, then the other slot
     result.replies,
     commands.map(() => NULL),
   );
-  assert.deepEqual(requests, ['home read', 'other read', 'home unchanged?']);
+  assert.deepEqual(requests, ['home read', 'other read', 'home unchanged?', 'other unchanged?']);
 });
 
 test('a key whose slot differs from the declared locks is locked and written in its actual slot', async () => {
@@ -168,7 +168,7 @@ test('a key whose slot differs from the declared locks is locked and written in 
     ...{ env, stateMachine, id: '1.1.x.1', coordinator: COORDINATOR, topology },
     accessHistories: { of: () => undefined },
     distTxn,
-    locks: declaredLocks(distTxn, stateMachine, () => merged, true),
+    locks: declaredLocks(distTxn, stateMachine, () => merged),
     deadlineMs: 1000,
     nowMs: () => 1,
     readInternal: () => undefined,

@@ -35,23 +35,15 @@ function createStream() {
   return stream;
 }
 
-test('nodes are compacted one at a time, and an old or dead node does not stop the others', async () => {
+test('nodes are compacted one at a time, and a failing or dead node does not stop the others', async () => {
   const compaction = createCompaction(async (nodeId) => {
-    if (nodeId === 2) throw Object.assign(new Error('unknown method'), { code: status.UNIMPLEMENTED });
+    if (nodeId === 2) throw Object.assign(new Error('I/O error'), { code: status.INTERNAL });
   }, 3);
   const stream = createStream();
   await compaction.run('', stream);
   assert.deepEqual(
     stream.messages.map(({ nodeId, nodesDone, error }) => `${nodeId} ${nodesDone} ${error}`.trim()),
-    [
-      '1 0',
-      '1 1',
-      '2 1',
-      '2 2 the node runs an earlier version that does not support this operation; upgrade it',
-      '3 3 the node is down',
-      '4 3',
-      '4 4',
-    ],
+    ['1 0', '1 1', '2 1', '2 2 I/O error', '3 3 the node is down', '4 3', '4 4'],
   );
 });
 

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BUILT_IN_PM_LEVEL, FEATURE_LEVEL } from '../../src/cluster/features.js';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { isManagerTable, userTables } from '../../src/cluster/manager-table.js';
 import type { Topology } from '../../src/cluster/topology.js';
 import { buildInitialState } from '../../src/pm/initial-metadata.js';
@@ -329,21 +329,14 @@ test('a destination with another cluster or an older copy of this one is rejecte
   assert.equal(cluster.pm.manager.state().cluster.move, undefined);
 });
 
-test('nodes that are outdated, have no built-in PM or are down are all reported at once, with instructions', async () => {
-  const older = { featureLevel: BUILT_IN_PM_LEVEL - 1 };
-  const kinds: Record<string, object> = { 'node-1': older, 'node-2': { featureLevel: FEATURE_LEVEL } };
+test('nodes that have no built-in PM or are down are all reported at once, with instructions', async () => {
+  const kinds: Record<string, object> = { 'node-1': {}, 'node-2': {} };
   const cluster = await Cluster.start((name) => kinds[name] ?? BUILT_IN_PM);
   cluster.pm.manager.closeSession(cluster.nodes[2]!);
   await assert.rejects(
     cluster.toNodes(cluster.pm),
-    /older release \(node-1\): upgrade.*do not have manager: true \(node-1, node-2\): add it.*down \(node-3\): start/,
+    /do not have manager: true \(node-1, node-2\): add it.*down \(node-3\): start/,
   );
-  const metadataStore = cluster.newStore();
-  await assert.rejects(
-    cluster.toPm(cluster.pm, metadataStore),
-    /nothing was changed.*older release \(node-1\)/,
-  );
-  assert.equal(stateIn(metadataStore), undefined);
   assert.equal(cluster.pm.manager.state().cluster.move, undefined);
 });
 

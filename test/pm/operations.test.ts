@@ -96,8 +96,8 @@ class Cluster {
   }
 }
 
-function inZones(zones: string, featureLevel = FEATURE_LEVEL): readonly NodeOptions[] {
-  return [...zones].map((zone) => ({ zone, featureLevel }));
+function inZones(zones: string): readonly NodeOptions[] {
+  return [...zones].map((zone) => ({ zone }));
 }
 
 test('a drained node gives up all its replicas a few at a time and receives no new ones', async () => {
@@ -378,11 +378,6 @@ test('a quorum in one of two zones is reported, but a single zone is not', async
     (await Cluster.start(inZones(zones))).risks.join();
   assert.match(await risksIn('xxyyy'), /^few-zones: .*zone "x", whose failure would cause a loss of quorum/);
   assert.equal(await risksIn('xxxxx'), '');
-});
-
-test('advice about zones does not hold up a rolling upgrade, which waits until there are no risks', async () => {
-  const cluster = await Cluster.start(inZones('xxyyy', 7));
-  assert.deepEqual(cluster.risks, []);
 });
 
 test('the replicas of a drained node leave its machine if they can', async () => {

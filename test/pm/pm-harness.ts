@@ -3,7 +3,7 @@
  * election as in a real process, but no ports.
  */
 
-import { FIRST_LEVEL } from '../../src/cluster/features.js';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { desiredMembers, desiredNodeIds } from '../../src/cluster/group-members.js';
 import type {
   GroupInfo,
@@ -96,7 +96,7 @@ export class PmHarness {
     pm: HarnessPm,
     key: string,
     port = 7000,
-    { featureLevel = FIRST_LEVEL, ...options }: NodeOptions = {},
+    { featureLevel = FEATURE_LEVEL, ...options }: NodeOptions = {},
   ): Promise<{ clusterId: string; nodeId: number }> {
     const nodeAddress = { ...address(key, port), ...options };
     const registration = { registrationKey: registrationKey(key), address: nodeAddress, featureLevel };

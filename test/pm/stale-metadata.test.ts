@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { TopologyCounters } from '../../src/cluster/topology-counters.js';
 import { address, HarnessNode, PmHarness, registrationKey } from './pm-harness.js';
 import { rejection } from './rejection.js';
@@ -20,7 +21,13 @@ async function startCluster() {
 
 function restartOfFirstNode(port: number, counters: TopologyCounters) {
   const boot = { number: 2, id: 'bb' };
-  return { registrationKey: registrationKey('a'), address: address('a', port), boot, counters };
+  return {
+    registrationKey: registrationKey('a'),
+    address: address('a', port),
+    boot,
+    counters,
+    featureLevel: FEATURE_LEVEL,
+  };
 }
 
 test('every change is rejected once a node has reported a later epoch', async () => {

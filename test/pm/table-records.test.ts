@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RECOVERY_FENCE_LEVEL, TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, TableInfo } from '../../src/cluster/topology.js';
 import {
   applyChange,
@@ -18,7 +17,7 @@ import {
 import type { StoreRecord, StoreWrite } from '../../src/pm/store.js';
 import { FULL_WRITE_SLOTS_MAX, GROUPS_PER_RECORD } from '../../src/pm/table-records.js';
 import { type TopologyEvent, TopologyHistory } from '../node/topology-history.js';
-import { address, PmHarness } from './pm-harness.js';
+import { PmHarness } from './pm-harness.js';
 
 function tableOf(slots: number): TableInfo {
   const groups = Array.from(
@@ -28,16 +27,15 @@ function tableOf(slots: number): TableInfo {
   return { tableId: 20, name: 'large', slots, replicas: 3, mode: 'quorum', groups };
 }
 
-/** An in-memory store with the records of a single-node cluster. */
+/** An in-memory store with the records of a cluster. */
 class Store {
   readonly records = new Map<string, StoreRecord>();
   /** Total length of all values written. */
   written = 0;
   writesMax = 0;
 
-  constructor(featureLevel: number) {
+  constructor() {
     this.write(encodeState(emptyState('c')));
-    this.setLevel(featureLevel);
   }
 
   get state(): State {
@@ -46,10 +44,6 @@ class Store {
 
   get tableKeys(): readonly string[] {
     return [...this.records.keys()].filter((key) => !/^meta\/(cluster|nodes)/.test(key)).sort();
-  }
-
-  setLevel(featureLevel: number): void {
-    this.commit({ putNode: { ...address('a', 7000), nodeId: 1, registrationKey: 'a', featureLevel } });
   }
 
   commit(change: Change): void {
@@ -78,15 +72,15 @@ class Store {
   }
 }
 
-function storeWith(slots: number, level = TABLE_CHANGES_LEVEL): readonly [Store, TopologyHistory] {
-  const [store, history] = [new Store(level), new TopologyHistory(slots, slots)];
+function storeWith(slots: number): readonly [Store, TopologyHistory] {
+  const [store, history] = [new Store(), new TopologyHistory(slots, slots)];
   store.commit({ putTable: history.topology.tables[0]! });
   return [store, history];
 }
 
 test('a table survives a round trip as one record or in parts, and only the latter raises the metadata version', () => {
   for (const slots of [1, GROUPS_PER_RECORD, GROUPS_PER_RECORD + 1, 16_384]) {
-    const store = new Store(TABLE_CHANGES_LEVEL);
+    const store = new Store();
     store.commit({ putTable: tableOf(slots) });
     assert.deepEqual(store.state.tables, [tableOf(slots)]);
     assert.equal(store.state.cluster.version, slots > GROUPS_PER_RECORD ? 2 : 1);
@@ -98,7 +92,7 @@ test('the fence of an unsafe recovery survives a round trip, and raises the meta
   const survivor = { nodeId: 1, incarnation: 0 };
   const recovery = { survivor, givenUp: [], fence: { incarnation: 4, groupId: 2000, spared: [survivor] } };
   for (const slots of [1, GROUPS_PER_RECORD + 1]) {
-    const store = new Store(RECOVERY_FENCE_LEVEL);
+    const store = new Store();
     const before = tableOf(slots);
     store.commit({ putTable: before });
     const [first, ...rest] = before.groups;
@@ -112,9 +106,15 @@ test('the fence of an unsafe recovery survives a round trip, and raises the meta
   }
 });
 
+/** Returns a table that shares no group with `tableOf`, so that a change between the two is written in full. */
+function otherTableOf(slots: number): TableInfo {
+  const table = tableOf(slots);
+  return { ...table, groups: table.groups.map((group) => ({ ...group, groupId: group.groupId + 100_000 })) };
+}
+
 test('a merge that empties a part deletes it, and a part that an earlier version has left is not read', () => {
-  const store = new Store(TABLE_CHANGES_LEVEL - 1);
-  store.commit({ putTable: tableOf(2 * GROUPS_PER_RECORD + 1) });
+  const store = new Store();
+  store.commit({ putTable: otherTableOf(2 * GROUPS_PER_RECORD + 1) });
   const last = store.records.get('meta/groups/20/2')!;
   store.commit({ putTable: tableOf(2 * GROUPS_PER_RECORD) });
   assert.equal(store.records.has(last.key), false);
@@ -123,10 +123,11 @@ test('a merge that empties a part deletes it, and a part that an earlier version
 });
 
 test('a row that an earlier version stored beyond the last slot is not read, and the table can be written again', () => {
-  const store = new Store(TABLE_CHANGES_LEVEL - 1);
+  const store = new Store();
   const slots = 2 * GROUPS_PER_RECORD - 1;
   store.commit({ putTable: tableOf(slots + 1) });
   const withExtraRow = store.records.get('meta/groups/20/1')!;
+  store.commit({ putTable: otherTableOf(slots) });
   store.commit({ putTable: tableOf(slots) });
   store.records.set(withExtraRow.key, withExtraRow);
   assert.deepEqual(store.state.tables, [tableOf(slots)]);
@@ -165,19 +166,15 @@ test('a split, merge or move writes about one kilobyte on average, regardless of
   }
 });
 
-test('a table is stored in the previous format while an older node exists, and after a migration', () => {
+test('a table is stored in full after a migration', () => {
   const [store, history] = storeWith(500);
   store.change(history, ['move']);
   assert.deepEqual(store.tableKeys, ['meta/changes/0/1', 'meta/tables/0']);
-  const moved = new Store(TABLE_CHANGES_LEVEL);
+  const moved = new Store();
   moved.write(encodeState(store.state));
   assert.deepEqual(moved.state.tables, store.state.tables);
-  store.setLevel(TABLE_CHANGES_LEVEL - 1);
-  store.change(history, ['move']);
-  for (const item of [store, moved]) {
-    assert.deepEqual(item.tableKeys, ['meta/tables/0']);
-    assert.equal(item.state.cluster.version, 1);
-  }
+  assert.deepEqual(moved.tableKeys, ['meta/tables/0']);
+  assert.equal(moved.state.cluster.version, 1);
 });
 
 test('a missing record is reported by name, and no record is missing while a state is written record by record', () => {
@@ -187,7 +184,7 @@ test('a missing record is reported by name, and no record is missing while a sta
     const left = [...store.records.values()].filter(({ key }) => key !== lost);
     assert.throws(() => decodeState(left), new RegExp(`table t0 is corrupt \\(record ${lost} is missing\\)`));
   }
-  const other = new Store(TABLE_CHANGES_LEVEL);
+  const other = new Store();
   for (const write of encodeState(store.state).slice(1)) {
     other.write([write]);
     assert.ok(other.state.tables.every(({ groups }) => groups.length === 3000));
@@ -243,8 +240,9 @@ test('a large single-record table from the first release is read, and its next c
   await harness.clock.settle(
     pm.manager.catalog.commit((state) => {
       const table = state.tables.find(({ name }) => name === 'large')!;
+      // This is too large for a delta.
       const groups = table.groups.map((group, slot) =>
-        slot === 2000 ? { ...group, nextIncarnation: 99 } : group,
+        Math.floor(slot / GROUPS_PER_RECORD) === 1 ? { ...group, nextIncarnation: 99 } : group,
       );
       return { putTable: { ...table, groups } };
     }),

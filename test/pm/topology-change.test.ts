@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, NodeInfo, TableInfo, Topology } from '../../src/cluster/topology.js';
 import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-change.js';
 
@@ -48,7 +47,7 @@ const topology: fc.Arbitrary<Topology> = fc
 
 test('applying the diff of two topologies to the first yields the second', async () => {
   await fc.assert(
-    fc.property(topology, topology, fc.constantFrom(2, TABLE_CHANGES_LEVEL), (before, next, featureLevel) => {
+    fc.property(topology, topology, fc.constantFrom(8, 9), (before, next, featureLevel) => {
       const after = { ...next, epoch: 2, featureLevel };
       assert.deepEqual(applyTopologyChange(before, diffTopology(before, after)), after);
     }),
@@ -64,5 +63,31 @@ test('the diff for a replica move contains one slot, regardless of the slot coun
   const changed = groups.map((group, slot) => (slot === 7 ? { ...group, members } : { ...group }));
   const change = diffTopology(before, { ...before, epoch: 2, tables: [{ ...item, groups: changed }] });
   assert.deepEqual(change.tables, []);
-  assert.deepEqual(change.groups, [{ tableId: 0, slot: 7, group: changed[7] }]);
+  assert.deepEqual(
+    change.tableChanges?.map(({ groups }) => groups.length),
+    [1],
+  );
+});
+
+test('a change that was stored below feature level 6 is applied', () => {
+  const [first, second, third] = [1, 2, 3].map((groupId) => ({ groupId, birthNodeIds: [1] }));
+  const item: TableInfo = {
+    tableId: 0,
+    name: 'default',
+    slots: 2,
+    replicas: 1,
+    mode: 'quorum',
+    groups: [first!, second!],
+  };
+  const before: Topology = { clusterId: 'c', epoch: 1, nodes: [], tables: [item] };
+  const moved = { ...first!, members: [{ nodeId: 2, incarnation: 1 }] };
+  const { tables } = applyTopologyChange(before, {
+    ...{ fromEpoch: 1, epoch: 2, nodes: [], goneNodeIds: [], goneTableIds: [] },
+    tables: [{ ...item, slots: 3, groups: [] }],
+    groups: [
+      { tableId: 0, slot: 0, group: moved },
+      { tableId: 0, slot: 2, group: third! },
+    ],
+  });
+  assert.deepEqual(tables, [{ ...item, slots: 3, groups: [moved, second, third] }]);
 });

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL, RECOVERY_FENCE_LEVEL } from '../../src/cluster/features.js';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { isAbandoned } from '../../src/cluster/group-members.js';
 import type { GroupMember, ReplicaReport } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
@@ -15,7 +15,7 @@ import { planUnsafeRecovery } from '../../src/pm/replicas/unsafe-recovery.js';
 
 const GROUP = 7;
 
-function stateOf(nodes: number, featureLevel = FEATURE_LEVEL): State {
+function stateOf(nodes: number): State {
   const ids = Array.from({ length: nodes }, (_, at) => at + 1);
   const endpoint = { host: 'h', peerPort: 1, respPort: 2, clusterPort: 3, httpPort: 4, zone: '' };
   const groups = [{ groupId: GROUP, birthNodeIds: ids }];
@@ -23,7 +23,7 @@ function stateOf(nodes: number, featureLevel = FEATURE_LEVEL): State {
   return {
     cluster: initialClusterRecord('c'),
     nodes: ids.map((nodeId) => ({
-      ...{ nodeId, name: `node-${nodeId}`, registrationKey: `${nodeId}`, featureLevel },
+      ...{ nodeId, name: `node-${nodeId}`, registrationKey: `${nodeId}`, featureLevel: FEATURE_LEVEL },
       ...endpoint,
     })),
     removedNodes: [],
@@ -141,20 +141,17 @@ test('desired members that never joined do not count toward the quorum', () => {
   });
 });
 
-test('the fence abandons every older member but the surviving ones, once all nodes can read it', () => {
+test('the fence abandons every older member but the surviving ones', () => {
   const voters = [1, 2, 3, 4].map((nodeId) => member(nodeId));
   const view = viewOf([1, 2, 3, 4].map((id) => ({ alive: id <= 2, last: [2, 10], voters })));
-  const abandonedAt = (featureLevel: number): readonly GroupMember[] => {
-    const before = stateOf(4, featureLevel);
-    const [table] = before.tables;
-    const groups = [{ ...table!.groups[0]!, members: voters, nextIncarnation: 101 }];
-    const { change } = planUnsafeRecovery({ ...before, tables: [{ ...table!, groups }] }, 'default', 0, view);
-    const { recovery, members } = change.putTable!.groups[0]!;
-    const candidates = [...voters, member(3, 1), member(9, 100), member(3, 102), ...members!];
-    return candidates.filter((candidate) => isAbandoned(recovery, candidate));
-  };
-  assert.deepEqual(abandonedAt(RECOVERY_FENCE_LEVEL), [member(3), member(4), member(3, 1), member(9, 100)]);
-  assert.deepEqual(abandonedAt(RECOVERY_FENCE_LEVEL - 1), [member(3), member(4)]);
+  const before = stateOf(4);
+  const [table] = before.tables;
+  const groups = [{ ...table!.groups[0]!, members: voters, nextIncarnation: 101 }];
+  const { change } = planUnsafeRecovery({ ...before, tables: [{ ...table!, groups }] }, 'default', 0, view);
+  const { recovery, members } = change.putTable!.groups[0]!;
+  const candidates = [...voters, member(3, 1), member(9, 100), member(3, 102), ...members!];
+  const abandoned = candidates.filter((candidate) => isAbandoned(recovery, candidate));
+  assert.deepEqual(abandoned, [member(3), member(4), member(3, 1), member(9, 100)]);
 });
 
 test('a learner is chosen if it is the only survivor', () => {
@@ -190,14 +187,9 @@ test('a joint configuration also needs a majority of the outgoing voters', () =>
   assert.deepEqual(recovery?.givenUp, [member(2), member(3)]);
 });
 
-test('recovery is rejected if the slot has a quorum, has no survivor, or its node is outdated', () => {
+test('recovery is rejected if the slot has a quorum or no survivor', () => {
   const alive: FakeReplica = { alive: true, last: [1, 1] };
   const lost: FakeReplica = { alive: false, last: [1, 1] };
   assertRejected(stateOf(3), viewOf([alive, alive, lost]), /has a quorum \(2 of 3 replicas available\)/);
   assertRejected(stateOf(3), viewOf([lost, lost, lost]), /no live node has a usable replica/);
-  assertRejected(
-    stateOf(3, 1),
-    viewOf([alive, lost, lost]),
-    /node 1 \(node-1\) runs a version that does not support unsafe recovery; upgrade it first/,
-  );
 });

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL, FIRST_LEVEL } from '../../src/cluster/features.js';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { UserInfo } from '../../src/cluster/topology.js';
 import { buildRecoveredState } from '../../src/pm/initial-metadata.js';
 import { address, PmHarness, registrationKey } from './pm-harness.js';
@@ -64,14 +64,4 @@ test("a user and a table cannot share a name, and dropping a table removes it fr
   await harness.clock.settle(pm.manager.dropTable('orders'));
   await create('orders');
   assert.deepEqual(node.topology.users, [user('al', 'on', ['0'])]);
-});
-
-test('users cannot be created while a node lacks ACL support, and such a node cannot register while users exist', async () => {
-  const { harness, pm, change } = await cluster();
-  const old = registration('b', FIRST_LEVEL);
-  await harness.clock.settle(pm.manager.register(old));
-  await assert.rejects(change('al', undefined, user('al', 'on')), /until all nodes have been upgraded/);
-  await harness.clock.settle(pm.manager.register(registration('b')));
-  await change('al', undefined, user('al', 'on'));
-  await assert.rejects(harness.clock.settle(pm.manager.register(old)), /the cluster has ACL users/);
 });

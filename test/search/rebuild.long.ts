@@ -1,9 +1,12 @@
 /** Indexes of feature level 7 agree with the model before, during and after their rebuild. */
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { SEGMENTS_LEVEL } from '../../src/cluster/features.js';
+import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { pause } from '../../src/runtime/env.js';
 import { readIndexRecord, readManifest } from '../../src/search/state/records.js';
+import { SlotIndexes } from '../../src/search/writer/slot-indexes.js';
 import { SlotIndexHost } from '../../src/slot/state/index/index-host.js';
 import { pick } from '../sim/scenario.js';
 import type { SimCluster } from '../sim/sim-cluster.js';
@@ -20,6 +23,8 @@ import {
 import { recordsOf } from './stored-segments.js';
 
 const EVENTS = ['split', 'failover', 'merge', 'restart'] as const;
+/** Slots are not merged until their indexes have been rebuilt. */
+const EVENTS_WITH_POSTINGS = CLUSTER_EVENTS.filter((event) => event !== 'merge');
 const UPGRADE_MS_MAX = 10_000;
 const SLOW_SCAN = { keys: 10, pauseMs: 1 };
 
@@ -50,9 +55,19 @@ function formatsOf(sim: SimCluster): Set<string> {
   );
 }
 
+/** Makes leaders log entries of feature level 7, and write no segments, until the returned function is called. */
+function holdUpgrade(context: TestContext): () => void {
+  const mocks = [
+    context.mock.getter(TopologyView.prototype, 'featureLevel', () => SEGMENTS_LEVEL - 1),
+    context.mock.method(SlotIndexes, 'of', () => undefined),
+  ];
+  return () => {
+    for (const { mock } of mocks) mock.restore();
+  };
+}
+
 /** Restarts one node after another. Resolves once the rebuilds have begun. */
 async function upgrade(sim: SimCluster): Promise<void> {
-  sim.placement.nodeFeatureLevel = SEGMENTS_LEVEL;
   for (const machine of sim.machines) {
     await healAndConverge(sim);
     sim.stopMachine(machine, 'kill');
@@ -63,15 +78,17 @@ async function upgrade(sim: SimCluster): Promise<void> {
 
 for (const seed of selectedSeeds('1-8')) {
   const event = EVENTS[seed % EVENTS.length]!;
-  const scenario = { featureLevel: SEGMENTS_LEVEL - 1, slots: event === 'merge' ? 3 : 1 };
+  const scenario = { slots: event === 'merge' ? 3 : 1 };
   test(`seed ${seed}: queries agree with the model through a rebuild with a ${event}`, (context) =>
     withSearchCluster(seed, 40, scenario, async (workload) => {
       const { sim, random } = workload;
+      const releaseUpgrade = holdUpgrade(context);
       await populate(workload);
-      await runStep(workload, [pick(random, CLUSTER_EVENTS), pick(random, INDEX_EVENTS)]);
+      await runStep(workload, [pick(random, EVENTS_WITH_POSTINGS), pick(random, INDEX_EVENTS)]);
       await workload.checkQueries(20);
       assert.deepEqual(formatsOf(sim), new Set(['postings']));
       const releaseScans = holdScans(context);
+      releaseUpgrade();
       await upgrade(sim);
       await workload.race(12, 6, 2000);
       await workload.checkQueries(4);

@@ -6,11 +6,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NEW_PASS } from '../../src/cluster/consistency.js';
-import { CONSISTENCY_CHECK_LEVEL } from '../../src/cluster/features.js';
 import type { VerifySettings } from '../../src/node/config/settings.js';
 import { decodeCheckMessage } from '../../src/node/consistency/messages.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
-import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { Verification, type VerificationDeps } from '../../src/pm/consistency/verification.js';
 import type { Reply } from '../../src/resp/reply.js';
 import type { VerifyResponse } from '../../src/rpc/admin/verify-wire.js';
@@ -300,23 +298,10 @@ test('background steps keep to the configured pace', () =>
     assert.ok(checker.digests.bytes > 0 && checker.stats.passes <= 2, `${checker.stats.passes} passes`);
   }));
 
-test('nothing is logged at a pace of 0, or while a node of an earlier feature level is in the cluster', async () => {
-  const logsNothing = async (sim: SimCluster): Promise<void> => {
+test('nothing is logged at a pace of 0', () =>
+  inCluster(ON_REQUEST, 1, async (sim) => {
     await idle(sim, 500);
     const before = entriesLogged(sim);
     await idle(sim, 25 * BACKGROUND.intervalMs);
     assert.equal(entriesLogged(sim), before);
-  };
-  await inCluster(ON_REQUEST, 1, logsNothing);
-  await inCluster(BACKGROUND, 1, async (sim) => {
-    for (const { node } of sim.machines) {
-      const featureLevel = CONSISTENCY_CHECK_LEVEL - 1;
-      const view = new TopologyView({ ...node!.topology().topology, featureLevel });
-      node!.topology = () => view;
-    }
-    await logsNothing(sim);
-    const leader = machineThat(sim, 'leader');
-    const request = { groupId: slotOn(leader).descriptor.groupId, keysOf: '0-16383', pass: NEW_PASS };
-    assert.equal(await settle(sim, leader.node!.checker.continuePass(request)), undefined);
-  });
-});
+  }));

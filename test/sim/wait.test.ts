@@ -1,8 +1,6 @@
 /** Tests that WAIT and WAITAOF tell the truth about async tables across failovers, splits, merges and moves. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TERM_QUERY_LEVEL } from '../../src/cluster/features.js';
-import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { ASYNC_TABLE } from './async-workload.js';
 import {
   asyncTable,
@@ -121,12 +119,4 @@ test('WAITAOF covers async writes after the connection has selected a quorum tab
     assert.deepEqual(await client.run('SELECT 0', 'WAITAOF 1 0 0'), ['OK', [0, 0]]);
     await client.run(`SELECT ${ASYNC_TABLE}`, 'SET a v', 'SELECT 0');
     assert.deepEqual(await client.run('WAITAOF 1 2 0'), [[1, 2]]);
-  }));
-
-test('WAITAOF does not wait for a commit that its node cannot learn of during an upgrade', (context) =>
-  withScriptedFailover({ asyncTable: { ...asyncTable(3)!, replicas: 1 } }, async (cluster) => {
-    const client = await connect(cluster);
-    context.mock.getter(TopologyView.prototype, 'featureLevel', () => TERM_QUERY_LEVEL - 1);
-    await client.run('MSET a v b v c v', 'SELECT 0');
-    assert.deepEqual(await client.run('WAITAOF 1 0 0'), [[0, 0]]);
   }));

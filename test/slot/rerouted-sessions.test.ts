@@ -1,7 +1,6 @@
 /** Tests which requests a slot rejects so that they cannot overtake a request that it rejected as `moved`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EXPECTED_RANGE_LEVEL } from '../../src/cluster/features.js';
 import { intervalOf } from '../../src/slot/model/table-layout.js';
 import { ReroutedSessions } from '../../src/slot/requests/rerouted-sessions.js';
 import { KeyOwnership } from '../../src/slot/state/key-ownership.js';
@@ -13,7 +12,7 @@ const [stale, current] = [2, 4].map((slots) => intervalOf(table(0, 'default', sl
 /** Returns a slot that has just rejected a request of session `a`. */
 function afterRejection() {
   const clock = new VirtualClock();
-  const sessions = new ReroutedSessions(clock.env(1).env, { featureLevel: () => EXPECTED_RANGE_LEVEL });
+  const sessions = new ReroutedSessions(clock.env(1).env);
   const ownership = new KeyOwnership();
   ownership.interval = current;
   sessions.add('a');

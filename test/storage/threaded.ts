@@ -22,5 +22,5 @@ export function openThreaded(
 ): Promise<Engine> {
   const disk = { dataDir, files: nodeFiles(dataDir) };
   const opener = createEngineOpener(disk, { ...OPTIONS, ...options }, realEnv, assert.ifError);
-  return opener.openEngine({ settings: VALUE_LOG_SETTINGS, mayCreate: () => true, ...owner });
+  return opener.openEngine({ settings: VALUE_LOG_SETTINGS, ...owner });
 }

@@ -10,7 +10,6 @@
 import { decodeFence, FENCE_RECORD, LOADING, RELEASED } from '../../bulk-load/fence.js';
 import { isCodeRecord, NOT_EMPTY, type SlotSummary } from '../../bulk-load/steps.js';
 import type { TableInfo, Topology } from '../../cluster/topology.js';
-import { requireRestoreSupport } from '../../pm/restore/table-restores.js';
 import { rejectIfManagerTable } from '../../pm/validate.js';
 import { pause } from '../../runtime/env.js';
 import { decodeIndexRecord, encodeIndexRecord } from '../../search/index/catalog.js';
@@ -112,7 +111,6 @@ interface Inspection {
 async function inspectTarget(cluster: TargetCluster, name: string): Promise<Inspection> {
   rejectIfManagerTable(name, 'it cannot be restored');
   const topology = await cluster.api.topology();
-  requireRestoreSupport(topology.featureLevel);
   const existing = topology.tables.find((table) => table.name === name);
   const summaries = existing ? await new TargetSlots(cluster, topology, existing.tableId, 0).inspect() : [];
   const latestId = maxOf(

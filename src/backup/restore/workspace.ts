@@ -58,7 +58,7 @@ export class Workspace implements LoaderDeps {
   static async open(env: Env, { files, engine }: EmptyDisk): Promise<Workspace> {
     await using onFailure = new AsyncDisposableStack();
     onFailure.adopt(engine, closeQuietly);
-    const values = { env, files, settings: VALUE_LOG_SETTINGS, layout: ROW_LAYOUT, mayCreate: () => true };
+    const values = { env, files, settings: VALUE_LOG_SETTINGS, layout: ROW_LAYOUT };
     const opened = new RangeMappedEngine(await openValueLogEngine(await openChecksumEngine(engine), values));
     // Unlike a node, a restore fails if the disk is full.
     opened.stopWaiting();

@@ -69,7 +69,7 @@ function describeRotationError(error: unknown, address: string): string {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code === status.FAILED_PRECONDITION) return grpcErrorMessage(error);
   if (code === status.UNIMPLEMENTED)
-    return `cannot rotate the CA: the placement manager at ${address} is a standalone process, runs an earlier version of Talus, or does not accept this node's certificate`;
+    return `cannot rotate the CA: the placement manager at ${address} is a standalone process, or does not accept this node's certificate`;
   return `the call to the local node at ${address} failed (${grpcErrorMessage(error)}); run the command again on a node that is up, which also resumes an interrupted rotation`;
 }
 

@@ -53,7 +53,6 @@ export function registerSlot(program: Command): void {
     async (table: string, slotText: string, nodeText: string, options: Readonly<Record<string, unknown>>) => {
       const slotNumber = integerOption('slot', 0)(slotText);
       await withAdminClient(options, async (client) => {
-        // Send the node ID, because older PM versions do not accept names.
         const { nodeId: toNodeId, name } = await resolveNode(client, nodeText, 'alive');
         const { fromNodeId } = await client.transferLeader({ table, slot: slotNumber, toNodeId });
         const outcome =

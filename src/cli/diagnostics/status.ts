@@ -92,7 +92,7 @@ export function formatNodeState({ alive, disconnected, draining }: AdminNode): s
   return draining ? 'draining' : 'alive';
 }
 
-/** Returns the node's version for display. Older versions do not report one. */
+/** Returns the node's version for display. */
 export function formatNodeVersion({ alive, version }: AdminNode): string {
   return version || (alive ? 'unknown' : '-');
 }

@@ -147,7 +147,7 @@ function planSettings(
   };
   const isGiven = ([, value]: readonly [string, unknown]): boolean => value !== undefined;
   const specified = Object.fromEntries(Object.entries(fromOptions).filter(isGiven));
-  // The default is not written, because earlier releases reject the key.
+  // The default is not written.
   if (options.nodes !== undefined) specified['local-nodes'] = options.nodes > 1 ? options.nodes : undefined;
   return planConfigFile(paths.configFile, { ...generated, ...specified });
 }

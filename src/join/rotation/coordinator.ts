@@ -2,7 +2,6 @@
  * Coordinates a CA rotation: checks its prerequisites, and takes the reachable members through its phases
  * (`trust-state.ts`). The coordinator has no state of its own, so any member can resume a rotation.
  */
-import { status } from '@grpc/grpc-js';
 import { grpcErrorMessage } from '../../rpc/grpc/grpc-client.js';
 import { pause } from '../../runtime/env.js';
 import type { ClusterView, Member, TrustExchange } from './trust-exchange.js';
@@ -113,9 +112,7 @@ function missingMajority(cluster: ClusterView, members: readonly Member[]): stri
 }
 
 function describeFailure(member: Member, error: unknown): string {
-  const isOldRelease = error instanceof Error && 'code' in error && error.code === status.UNIMPLEMENTED;
-  const reason = isOldRelease ? 'it runs an earlier version of Talus; upgrade it' : grpcErrorMessage(error);
-  return `${describe(member)}: ${reason}`;
+  return `${describe(member)}: ${grpcErrorMessage(error)}`;
 }
 
 function describe({ name, nodeId }: Member): string {

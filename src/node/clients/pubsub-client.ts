@@ -7,7 +7,6 @@
  * PUBLISH is sent only after the connection's earlier requests have completed, so a subscriber that receives
  * the message can read what was written before it. Later requests do not wait for PUBLISH.
  */
-import { PUBSUB_LEVEL } from '../../cluster/features.js';
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Request } from '../../commands/core/command-table.js';
 import type { ChannelKind, PubSubView } from '../../commands/server/session.js';
@@ -47,7 +46,7 @@ export class PubSubClient implements PubSubView, Subscriber {
     private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
     private readonly context: TrackingContext,
   ) {
-    const pubsub = (): PubSub => this.requirePubSub('client tracking');
+    const pubsub = (): PubSub => this.requirePubSub();
     this.tracking = new ClientTracking(deps, connection, queue, pubsub, context);
   }
 
@@ -103,7 +102,7 @@ export class PubSubClient implements PubSubView, Subscriber {
     const { loading } = this.deps;
     if (loading !== undefined && names.some((name) => toTopic(kind, name) === SWITCH_MASTER_TOPIC))
       return this.subscribeAfter(loading, kind, names);
-    const pubsub = this.requirePubSub(`${PREFIXES[kind]}subscribe`);
+    const pubsub = this.requirePubSub();
     const newTopics: Topic[] = [];
     const confirmations = names.map((name) => {
       const topic = toTopic(kind, name);
@@ -166,7 +165,7 @@ export class PubSubClient implements PubSubView, Subscriber {
   }
 
   publish(kind: ChannelKind, name: Buffer, payload: Buffer): Reply | Promise<Reply> {
-    const pubsub = this.requirePubSub(`${PREFIXES[kind]}publish`);
+    const pubsub = this.requirePubSub();
     const count = valueOrPromise<number | Promise<number>>((done) =>
       this.queue().afterPendingRequests(() => done(pubsub.publish(toTopic(kind, name), payload, this))),
     );
@@ -174,22 +173,19 @@ export class PubSubClient implements PubSubView, Subscriber {
   }
 
   activeChannels(kind: ChannelKind): readonly Buffer[] {
-    return [...this.requirePubSub('pubsub').topics(kind)].map(topicName);
+    return [...this.requirePubSub().topics(kind)].map(topicName);
   }
 
   subscriberCounts(
     kind: ChannelKind,
     names: readonly Buffer[],
   ): readonly number[] | Promise<readonly number[]> {
-    return this.requirePubSub('pubsub').count(names.map((name) => toTopic(kind, name)));
+    return this.requirePubSub().count(names.map((name) => toTopic(kind, name)));
   }
 
-  private requirePubSub(command: string): PubSub {
-    const topology = this.deps.topology();
-    if (topology.isUnknown) throw new CommandError(STARTING.text);
-    if (topology.featureLevel >= PUBSUB_LEVEL) return this.deps.pubsub;
-    const name = command.toUpperCase();
-    throw new CommandError(`ERR ${name} needs all nodes to be upgraded: some run an older version`);
+  private requirePubSub(): PubSub {
+    if (this.deps.topology().isUnknown) throw new CommandError(STARTING.text);
+    return this.deps.pubsub;
   }
 
   private confirmation(action: string, kind: ChannelKind, name: Reply): Reply {

@@ -10,7 +10,6 @@
  */
 
 import { RESTORING } from '../../bulk-load/state-machine.js';
-import { CALL_FLAGS_LEVEL } from '../../cluster/features.js';
 import {
   type Args,
   CommandError,
@@ -271,10 +270,6 @@ export class ClientSession implements Session, RequestHandler {
     const reply = await execTransaction(this, queued);
     this.pubsub.tracking.afterTransaction(queued.requests);
     return recordReply(reply);
-  }
-
-  get sendsNoTouch(): boolean {
-    return this.noTouch && this.deps.topology().featureLevel >= CALL_FLAGS_LEVEL;
   }
 
   /** The queue of the session's requests to slots, created on first use. */

@@ -12,7 +12,6 @@
  * Methods that return `'resume' | 'hold'` tell the connection whether it may start the client's next
  * pipelined request now (`'resume'`), or only after this request's reply (`'hold'`).
  */
-import { DIST_TXN_LEVEL, READ_VALIDATION_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { isRead, isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
@@ -183,13 +182,9 @@ export class SlotRequests implements CommandSender {
     return table.slots === 1 && plan.kind !== 'crossSlot' ? table.groups[0]!.groupId : CROSS_SLOT;
   }
 
-  /**
-   * Returns whether the command reads entire slots, like KEYS and DBSIZE, and all nodes run a release that
-   * supports this in a cross-slot transaction.
-   */
+  /** Returns whether the command reads entire slots, like KEYS and DBSIZE. */
   private readsEntireSlots({ spec, keys }: Request, plan: Plan): boolean {
-    const isSupported = this.deps.topology().featureLevel >= READ_VALIDATION_LEVEL;
-    return isSupported && keys.length === 0 && plan.kind !== 'one' && spec.group !== 'scripting';
+    return keys.length === 0 && plan.kind !== 'one' && spec.group !== 'scripting';
   }
 
   runCrossSlot(table: TableInfo, request: Request, respond: OnReply): void {
@@ -207,12 +202,9 @@ export class SlotRequests implements CommandSender {
     return sendDistTxn(this.deps, this.queue.bypassHold, [{ table, request }], this.client.scriptUser);
   }
 
-  /**
-   * Whether a command may use keys of several slots. This requires the standalone port, and that all nodes
-   * support cross-slot transactions.
-   */
+  /** Whether a command may use keys of several slots. */
   get allowsCrossSlot(): boolean {
-    return this.client.port === 'plain' && this.deps.topology().featureLevel >= DIST_TXN_LEVEL;
+    return this.client.port === 'plain';
   }
 
   private runOnSlot(

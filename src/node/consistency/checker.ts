@@ -15,7 +15,6 @@
  */
 
 import type { Mismatch, Pass, PassRequest } from '../../cluster/consistency.js';
-import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
 import type { MemberId } from '../../raft/message.js';
 import type { NodeId, StreamKind } from '../../rpc/transport/transport.js';
 import { formatInterval } from '../../slot/model/position.js';
@@ -64,9 +63,9 @@ export class ConsistencyChecker {
     return this.findings.mismatches;
   }
 
-  /** See `AppliedProbe.poll`. Nodes of an earlier release cannot be asked. */
+  /** See `AppliedProbe.poll`. */
   haveFollowersApplied(slot: NodeSlot): boolean {
-    return this.deps.node.topology().featureLevel < CONSISTENCY_CHECK_LEVEL || this.probe.poll(slot);
+    return this.probe.poll(slot);
   }
 
   start(): void {
@@ -157,8 +156,7 @@ export class ConsistencyChecker {
    * split or merge, which needs every replica.
    */
   private canCheck(slot: NodeSlot): boolean {
-    const { node } = this.deps;
-    if (node.stopping || node.topology().featureLevel < CONSISTENCY_CHECK_LEVEL) return false;
+    if (this.deps.node.stopping) return false;
     if (slot.isClosed || !slot.isLeaderUpToDate || this.findings.isQuarantined(slot)) return false;
     const { voters, votersOutgoing } = slot.status.configuration;
     const isStable = votersOutgoing.length === 0 && !slot.splitMerge.isBusy && !slot.splitMerge.blocksWrites;

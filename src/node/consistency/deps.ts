@@ -17,7 +17,7 @@ export interface CheckerDeps {
   readonly node: {
     readonly settings: Pick<NodeSettings, 'verify' | 'router'>;
     readonly stopping: boolean;
-    topology(): Pick<TopologyView, 'featureLevel' | 'desired'>;
+    topology(): Pick<TopologyView, 'desired'>;
     isReachable(nodeId: number): boolean;
   };
   readonly fatal: (reason: unknown) => void;

@@ -8,7 +8,6 @@
  * the node fails to start.
  */
 
-import { VALUE_LOG_LEVEL } from '../../cluster/features.js';
 import {
   readStoredStates,
   type StoredState,
@@ -35,17 +34,14 @@ export interface OpenedEngine {
   readonly corruptionLog: CorruptionLog;
 }
 
-/** `featureLevel` returns the cluster's current feature level. */
 export async function openNodeEngine(
   runtime: NodeRuntime,
   settings: ValueLogSettings,
-  featureLevel: () => number,
   listener?: CorruptionListener,
 ): Promise<OpenedEngine> {
   const corruptionLog = new CorruptionLog(runtime.files);
   await corruptionLog.load();
-  const mayCreate = (): boolean => featureLevel() >= VALUE_LOG_LEVEL;
-  return { ...(await openOrReplace(runtime, { settings, mayCreate, listener })), corruptionLog };
+  return { ...(await openOrReplace(runtime, { settings, listener })), corruptionLog };
 }
 
 /** Records the replicas whose rows the engine has lost as corrupt. Must be called before any replica is opened. */

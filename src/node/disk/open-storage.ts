@@ -24,15 +24,13 @@ export interface OpenedStorage extends OpenedEngine {
   readonly stored: ReadonlyMap<number, StoredState>;
 }
 
-/** `featureLevel` and `degraded` are not called before this has resolved. */
+/** `degraded` is not called before this has resolved. */
 export async function openStorage(
   runtime: NodeRuntime,
   settings: NodeSettings,
-  featureLevel: () => number,
   degraded: () => DegradedReplicas,
 ): Promise<OpenedStorage> {
-  let isOpen = false;
-  const opened = await openNodeEngine(runtime, settings.valueLog, () => (isOpen ? featureLevel() : 0), {
+  const opened = await openNodeEngine(runtime, settings.valueLog, {
     onUnreadableRow: (row, error) => degraded().onUnreadableRow(row, error),
     onRepaired: () => degraded().onRepaired(),
   });
@@ -62,7 +60,6 @@ export async function openStorage(
   await recordEngineLosses(runtime, opened, stored);
   const retiredLogs = new RetiredLogs(runtime, recovery.binlog);
   await retiredLogs.load();
-  isOpen = true;
   onFailure.move();
   return { ...opened, checkpointer, recovery, retiredLogs, stored };
 }

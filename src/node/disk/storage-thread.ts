@@ -58,7 +58,6 @@ new EngineServer(parentPort!, async (host) => {
     freeBytes: files.freeBytes,
     reopenFreeBytesMin: options.reopenFreeBytesMin,
   });
-  const { listener, mayCreate } = host;
-  const deps = { env, files, settings: valueLog, listener, mayCreate };
+  const deps = { env, files, settings: valueLog, listener: host.listener };
   return { engine: await openEngineStack(tree, deps, readInline), readInline };
 });

@@ -8,7 +8,6 @@
  * of them. The file is `u64 unixMs`, followed by `bytes message | u32 checksum` for each chunk.
  */
 
-import { ACCESS_HISTORY_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import { tagOf } from '../../cluster/peer-messages.js';
 import { evictionPolicyOf } from '../../cluster/table-limit.js';
@@ -206,11 +205,7 @@ export class AccessHistories {
   }
 
   private send(peer: number, message: Buffer): boolean {
-    const { node, transport } = this.deps;
-    return (
-      node.publishedTopology().featureLevel >= ACCESS_HISTORY_LEVEL &&
-      transport.send(peer, 'request', message)
-    );
+    return this.deps.transport.send(peer, 'request', message);
   }
 
   private async save(job?: Job): Promise<void> {

@@ -115,7 +115,7 @@ export class LimitedTable {
 
   private reportFor(groupId: number, range: Interval): SlotUsageReport | undefined {
     const report = this.deps.reportOf(groupId);
-    return report?.range === undefined || report.range === encodeRange(range) ? report : undefined;
+    return report?.range === encodeRange(range) ? report : undefined;
   }
 
   private enforce(table: TableInfo, remote: readonly SlotUsageReport[]): void {
@@ -125,10 +125,8 @@ export class LimitedTable {
     const evictors = [...this.evictors.values()];
     const measuredBytes =
       sumOf(evictors, ({ usage }) => usage.bytes) + sumOf(remote, (slot) => slot.measuredBytes);
-    // Leaders of an older version report no bands, and evict in proportion to their size.
-    const comparable = 1 - sumOf(remote, (slot) => (slot.bands ? 0 : slot.measuredBytes)) / measuredBytes;
     const isOver = measuredBytes > limit && policy !== 'noeviction';
-    const excess = isOver ? (measuredBytes - limit * LOW_WATERMARK) * comparable : 0;
+    const excess = isOver ? measuredBytes - limit * LOW_WATERMARK : 0;
     for (const evictor of evictors) evictor.updateBands(isOver);
     const bands = isOver ? [...evictors, ...remote].flatMap((slot) => slot.bands ?? []) : [];
     this.updateSlowdown(table, bands.length > 0);

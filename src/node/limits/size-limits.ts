@@ -123,8 +123,7 @@ export class SizeLimits {
 
   private send(reports: readonly SlotUsageReport[]): void {
     if (reports.length === 0) return;
-    const { featureLevel } = this.node.publishedTopology();
-    const message = encodeUsageMessage(reports, featureLevel);
+    const message = encodeUsageMessage(reports);
     const nowMs = this.env.monotonicMs();
     if (this.lastMessage?.equals(message) && nowMs < this.resendAtMs) return;
     this.lastMessage = message;

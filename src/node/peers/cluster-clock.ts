@@ -7,7 +7,6 @@
  * interval but never makes it wrong. Samples are stored relative to this node's monotonic clock. Nodes on the
  * same host share a clock and count once.
  */
-import { CLUSTER_CLOCK_LEVEL } from '../../cluster/features.js';
 import type { NodeInfo } from '../../cluster/topology.js';
 import { type ClockMessage, decodeClockMessage, encodeClockMessage } from '../../rpc/codec/clock-codec.js';
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
@@ -32,7 +31,6 @@ const JUMP_THRESHOLD_MS = 500;
 export interface ClusterClockDeps {
   nodeId(): NodeId;
   nodes(): readonly Pick<NodeInfo, 'nodeId' | 'machine'>[];
-  featureLevel(): number;
   send(to: NodeId, message: Buffer): void;
   /**
    * Makes the slots compare their time with the cluster time. Called periodically, and immediately when the
@@ -76,7 +74,6 @@ export class ClusterClock {
     return new ClusterClock(env, {
       nodeId: () => node.nodeId,
       nodes: () => node.topology().topology.nodes,
-      featureLevel: () => node.topology().featureLevel,
       send: (to, message) => void transport.send(to, 'control', message),
       checkSlots: () => {
         for (const slot of node.replicas.all) slot.serving.clockCorrection.check();
@@ -87,7 +84,7 @@ export class ClusterClock {
   /**
    * Returns bounds on the cluster time at `atMs`, which must be a current reading of the monotonic clock. If
    * there are no bounds, returns the reason:
-   * - `'local'`: some nodes run an older release that does not report its clock.
+   * - `'local'`: this node has no topology yet.
    * - `'pending'`: this node has just started or its clock has jumped, and it is still collecting samples.
    * - `'unknown'`: a majority of the hosts has not replied.
    */
@@ -136,7 +133,7 @@ export class ClusterClock {
   }
 
   private get isEnabled(): boolean {
-    return this.deps.featureLevel() >= CLUSTER_CLOCK_LEVEL;
+    return this.deps.nodes().length > 0;
   }
 
   private onProbe(peer: NodeId, sentMs: number): void {

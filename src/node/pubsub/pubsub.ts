@@ -17,12 +17,6 @@
  * any key may have changed instead.
  */
 import { databaseNumber } from '../../cluster/databases.js';
-import {
-  INVALIDATION_TABLE_LEVEL,
-  MESSAGE_BACKLOG_LEVEL,
-  MESSAGE_TAKEOVER_LEVEL,
-  PUBSUB_LEVEL,
-} from '../../cluster/features.js';
 import type { ChannelKind } from '../../commands/server/session.js';
 import type { NodeId, PeerTransport, StreamKind } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
@@ -52,7 +46,7 @@ import { decodePubSubFrame, encodePubSubFrame, type PubSubFrame, type TopicChang
 
 export interface PubSubNode {
   readonly nodeId: NodeId;
-  topology(): Pick<TopologyView, 'featureLevel' | 'locate'>;
+  topology(): Pick<TopologyView, 'locate'>;
 }
 
 export interface PubSubSettings extends TrackingTableSettings {
@@ -94,8 +88,6 @@ export class PubSub {
   private readonly events: KeyspaceEventConfig;
   private readonly backlog: Backlog;
   private readonly cursors: BacklogCursors;
-  /** The cluster's feature level, as of the last topology change. It decides which frames may be sent. */
-  private featureLevel = 0;
   /** Whether messages are sent through the backlog. A cluster of one node needs none. */
   private usesBacklog = false;
   /**
@@ -216,12 +208,11 @@ export class PubSub {
   private notifyPrefixTrackers(notices: readonly Notice[], database: number | undefined): void {
     if (!this.needsKeyEvents) return;
     for (const { names, writer } of changedKeysByWriter(notices)) {
-      const change = { isBroadcast: true, names, writer };
-      this.invalidateLocally({ ...change, database });
-      const frame = this.featureLevel >= INVALIDATION_TABLE_LEVEL ? { ...change, database } : change;
+      const change = { isBroadcast: true, names, writer, database };
+      this.invalidateLocally(change);
       const matches = ({ prefixes }: TopicSet): boolean =>
         [...prefixes].some((topic) => names === undefined || keysWithPrefix(topic, names).length > 0);
-      for (const peer of this.peersMatching(matches)) this.sendInvalidation(peer, frame);
+      for (const peer of this.peersMatching(matches)) this.sendInvalidation(peer, change);
     }
   }
 
@@ -230,12 +221,8 @@ export class PubSub {
    * receivers are not counted. `source` is the log entry that produced them, if every replica knows them.
    */
   publishNotices(notices: readonly Notice[], groupId: number, source?: NoticeSource): void {
-    const topology = this.node.topology();
-    const filtersDuplicates = topology.featureLevel >= MESSAGE_TAKEOVER_LEVEL;
-    if (source?.isInherited === true && !filtersDuplicates) return;
-    const entry =
-      source && filtersDuplicates ? { groupId, term: source.term, index: source.index } : undefined;
-    const table = topology.locate(groupId)?.table;
+    const entry = source && { groupId, term: source.term, index: source.index };
+    const table = this.node.topology().locate(groupId)?.table;
     this.notifyPrefixTrackers(notices, table && (databaseNumber(table) ?? table.tableId));
     const messages = notices.flatMap((notice) => this.events.messagesFor(notice, table));
     const isNewHere = entry === undefined || this.duplicates.admit(this.node.nodeId, entry);
@@ -271,7 +258,7 @@ export class PubSub {
 
   peerUp(peer: NodeId): void {
     this.peers.add(peer);
-    if (this.isEnabled) this.sendInitialState(peer);
+    this.sendInitialState(peer);
   }
 
   peerDown(peer: NodeId): void {
@@ -295,20 +282,14 @@ export class PubSub {
     }
     this.memberIds = nodeIds;
     this.updateNeedsKeyEvents();
-    const { isEnabled: wasEnabled, usesBacklog: usedBacklog } = this;
-    this.featureLevel = this.node.topology().featureLevel;
-    this.usesBacklog = this.featureLevel >= MESSAGE_BACKLOG_LEVEL && nodes.length > 1;
-    if (this.isEnabled && (!wasEnabled || this.usesBacklog !== usedBacklog))
-      for (const peer of this.peers) this.sendInitialState(peer);
+    const usedBacklog = this.usesBacklog;
+    this.usesBacklog = nodes.length > 1;
+    if (this.usesBacklog !== usedBacklog) for (const peer of this.peers) this.sendInitialState(peer);
   }
 
   close(): void {
     this.backlog.close();
     this.peerTopics.clear();
-  }
-
-  private get isEnabled(): boolean {
-    return this.featureLevel >= PUBSUB_LEVEL;
   }
 
   private sendInitialState(peer: NodeId): void {
@@ -318,7 +299,7 @@ export class PubSub {
 
   private sendEventClasses(peer: NodeId): void {
     const { eventClassesSetAtMs: atMs, events } = this;
-    if (this.isEnabled) this.sendFrame(peer, 'request', { kind: 'classes', atMs, letters: events.text });
+    this.sendFrame(peer, 'request', { kind: 'classes', atMs, letters: events.text });
   }
 
   onMessage(from: NodeId, message: Buffer): void {

@@ -19,7 +19,6 @@
  * messages that need no disk write, which keeps the number of waiting messages bounded.
  */
 
-import { CALL_FLAGS_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import type { GroupInfo } from '../../cluster/topology.js';
 import { mayNeedSpace } from '../../commands/core/state-machine.js';
@@ -82,11 +81,7 @@ export class DiskPressure {
    * Returns whether this leader must reject the write. This runs for every write, so `leader.status` is read
    * only while some disk is low.
    */
-  rejects(
-    leader: { readonly status: Pick<RaftStatus, 'configuration'> },
-    body: RequestBody,
-    cluster: { featureLevel(): number },
-  ): boolean {
+  rejects(leader: { readonly status: Pick<RaftStatus, 'configuration'> }, body: RequestBody): boolean {
     if (this.areAllOk) return false;
     if (this.localSpace >= DISK_CRITICAL) return true;
     const space = -quorumValue(leader.status.configuration, (member) => -this.spaceOf(nodeIdOf(member)));
@@ -94,9 +89,8 @@ export class DiskPressure {
     if (space >= DISK_CRITICAL) return true;
     if (body.kind !== 'step') return !checksOwnSpace(body) && body.commands.some(mayNeedSpace);
     const { command } = body;
-    // A cross-slot transaction is checked by its coordinator (`node/txn/space-check.ts`), unless that may run an older
-    // version. Once it holds its locks, it must be able to finish.
-    if (command.kind === 'lock') return cluster.featureLevel() < CALL_FLAGS_LEVEL;
+    // A cross-slot transaction is checked by its coordinator (`node/txn/space-check.ts`).
+    // Once it holds its locks, it must be able to finish.
     return command.kind === 'load' && command.step === 'put';
   }
 

@@ -1,6 +1,5 @@
 /** Runs the commands of a table restore (`bulk-load/steps.ts`) in the slots that this node leads. */
 import { isReadStep, validateLoadCommand } from '../../bulk-load/steps.js';
-import { TABLE_RESTORE_LEVEL } from '../../cluster/features.js';
 import type { Reply } from '../../resp/reply.js';
 import type { LoadHandler } from '../../rpc/services/restore-service.js';
 import { type LoadCommand, parseLoadStep } from '../../slot/model/internal-commands.js';
@@ -48,5 +47,5 @@ export function createLoadHandler(getNode: () => LoadHandlerDeps | undefined): L
 
 /** Excludes the slot that holds PM's metadata. */
 function isLoadable(view: TopologyView, { descriptor }: NodeSlot): boolean {
-  return view.featureLevel >= TABLE_RESTORE_LEVEL && view.tableById(descriptor.tableId) !== undefined;
+  return view.tableById(descriptor.tableId) !== undefined;
 }

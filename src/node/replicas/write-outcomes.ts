@@ -10,7 +10,6 @@
  *   or a checkpoint, and the write's reply cannot have been evicted.
  */
 
-import { LOGGED_REJECTIONS_LEVEL } from '../../cluster/features.js';
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import type { Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
@@ -69,7 +68,6 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
     const slot = this.replicas.get(groupId);
     if (writeId === undefined || slot?.isLeader !== true || reason === 'notLeader' || reason === 'moved')
       return;
-    if (slot.peers.featureLevel() < LOGGED_REJECTIONS_LEVEL) return;
     slot.requests.unloggedReplies.add(session, writeId, [
       Buffer.from(encodePeerReply(rejectionAsReply(reason))),
     ]);

@@ -79,23 +79,20 @@ export function mergeLocks(all: Iterable<LocksByGroup>): LocksByGroup {
 }
 
 /**
- * Returns the locks for the keys that a transaction declares or watches. If `mayShare` is set, keys that are
- * only read get shared locks, which all nodes must support.
+ * Returns the locks for the keys that a transaction declares or watches. Keys that are only read get shared locks.
  */
 export function declaredLocks(
   { watched, commands }: DistTxn,
   stateMachine: Pick<StateMachine<unknown>, 'keys' | 'keysRead'>,
   tableOf: (tableId: number) => TableInfo,
-  mayShare: boolean,
 ): LocksByGroup {
-  const readMode = mayShare ? 'shared' : 'exclusive';
   const locks: MutableLocks = new Map();
-  for (const { groupId, keys } of watched) for (const key of keys) addKey(locks, groupId, key, readMode);
+  for (const { groupId, keys } of watched) for (const key of keys) addKey(locks, groupId, key, 'shared');
   for (const { tableId, argv } of commands) {
     const table = tableOf(tableId);
     const readOnlyKeys = new Set(stateMachine.keysRead?.(argv).map(toKeyName));
     for (const key of stateMachine.keys(argv))
-      addKey(locks, groupIdOfKey(table, key), key, readOnlyKeys.has(toKeyName(key)) ? readMode : 'exclusive');
+      addKey(locks, groupIdOfKey(table, key), key, readOnlyKeys.has(toKeyName(key)) ? 'shared' : 'exclusive');
     // The destination key of a MOVE or COPY into another table.
     const destination = keyInOtherDatabase(argv);
     if (destination !== undefined)

@@ -10,7 +10,6 @@
  * `unknown`. A request that the transport did not accept was never sent, so it is reported as `rejected`.
  */
 
-import { READ_VETTING_LEVEL, TERM_QUERY_LEVEL } from '../../cluster/features.js';
 import type { MemberId } from '../../raft/message.js';
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import { FairScheduler } from '../../resp/fair-scheduler.js';
@@ -107,9 +106,9 @@ export interface LocalSlots {
 /** What the forwarder needs to know about the cluster. */
 export interface ForwardingCluster {
   readonly nodeId: NodeId;
-  topology(): Pick<TopologyView, 'featureLevel' | 'locate'>;
+  topology(): Pick<TopologyView, 'locate'>;
   isReachable(nodeId: NodeId): boolean;
-  /** Returns whether writes to the group get ids, which requires a quorum table and support on all nodes. */
+  /** Returns whether writes to the group get ids, which requires a quorum table. */
   usesWriteIds(groupId: number): boolean;
   /** Returns the nodes that may have applied the group's log, even if the group no longer exists. */
   nodesWithLog(groupId: number): readonly NodeId[];
@@ -183,11 +182,6 @@ export class Forwarder {
     );
   }
 
-  /** Whether leaders check the reads that they are asked to log, and understand `followsInFlight`. */
-  get areReadsVetted(): boolean {
-    return this.cluster.topology().featureLevel >= READ_VETTING_LEVEL;
-  }
-
   send(peer: NodeId, groupId: number, expectedTerm: number, request: ForwardedRequest): void {
     const { origin, outstanding } = this;
     const requestId = ++this.nextRequestId;
@@ -203,8 +197,8 @@ export class Forwarder {
       remainingMs: request.deadlineMs - this.env.monotonicMs(),
       session: request.session,
       access: request.kind,
-      isLoggedRead: request.isLoggedRead && this.areReadsVetted,
-      followsInFlight: request.followsInFlight && this.areReadsVetted,
+      isLoggedRead: request.isLoggedRead,
+      followsInFlight: request.followsInFlight,
       body: request.body,
       acceptsMultipartReply: true,
       waits: request.blockingPart,
@@ -295,7 +289,7 @@ export class Forwarder {
    */
   queryTerm(node: NodeId, groupId: number, term: number, onReply: (progress: TermProgress) => void): void {
     if (node === this.cluster.nodeId) return onReply(this.local.outcomes.termProgress(groupId, term));
-    if (this.cluster.topology().featureLevel < TERM_QUERY_LEVEL || !this.cluster.isReachable(node)) return;
+    if (!this.cluster.isReachable(node)) return;
     const requestId = ++this.nextRequestId;
     this.termQueries.set(requestId, onReply);
     this.env.after(REPLY_GRACE_MS, () => this.termQueries.delete(requestId));

@@ -14,24 +14,20 @@ const LOGGED_READS_MAX = 64;
 
 export interface WaitingRequest {
   readonly source: RouteRequest;
-  /** Set if the session's client uses client tracking. */
-  readonly trackingNodeId: number | undefined;
 }
 
 /** Returns true if the queue starts with reads that may be logged, followed by a write. */
-export function startsWithReadsToLog(queue: readonly WaitingRequest[], areReadsVetted: boolean): boolean {
+export function startsWithReadsToLog(queue: readonly WaitingRequest[]): boolean {
   for (let at = 0; at < queue.length && at <= LOGGED_READS_MAX; at++)
-    if (queue[at]!.source.kind === 'write')
-      return queue.slice(0, at).every((read) => mayBeLogged(read, areReadsVetted));
+    if (queue[at]!.source.kind === 'write') return queue.slice(0, at).every(mayBeLogged);
   return false;
 }
 
-function mayBeLogged({ source, trackingNodeId }: WaitingRequest, areReadsVetted: boolean): boolean {
+function mayBeLogged({ source }: WaitingRequest): boolean {
   const spec = source.command?.spec;
   if (spec === undefined || source.allowFollowerRead || spec.policy?.request === 'all_shards') return false;
-  const isFast = spec.flags.includes('fast');
-  // An older leader neither checks the size of a logged read's reply, nor tracks its keys.
-  if (!areReadsVetted) return isFast && trackingNodeId === undefined;
   // The leader's trial run must predict the read's cost, so that cost may depend only on the declared keys.
-  return isFast || (spec.keys !== undefined && spec.scripts === undefined && !spec.isRandom);
+  return (
+    spec.flags.includes('fast') || (spec.keys !== undefined && spec.scripts === undefined && !spec.isRandom)
+  );
 }

@@ -12,7 +12,7 @@
  *     table tableId              the table of the following commands, up to the next `table`
  *     the commands
  *
- * Older releases use the same encoding, so it must not change.
+ * The previous release uses the same encoding, so it must not change.
  */
 
 import { NO_TOUCH, withFlag } from '../../slot/model/call-flags.js';

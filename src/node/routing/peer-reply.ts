@@ -29,7 +29,7 @@ export function throwTruncatedReply(): never {
 }
 
 // The errors that determine what the client's node does next (`ErrorKind` in `resp/reply.ts`). Between nodes,
-// an error is sent only as text, because older releases compare the text. This table is the only place that
+// an error is sent only as text, because the previous release expects the text. This table is the only place that
 // maps the text back to its kind.
 
 const ERROR_KINDS: ReadonlyMap<string, ErrorKind> = new Map([

@@ -133,7 +133,7 @@ export class SessionQueue {
   constructor(
     readonly router: Router,
     public name: string,
-    private readonly client?: { readonly sendsNoTouch: boolean },
+    private readonly client?: { readonly noTouch: boolean },
   ) {
     this.writes = new SessionWrites(router.asyncCommits);
     this.layout = router.node.topology().layout;
@@ -176,7 +176,7 @@ export class SessionQueue {
     const replies = this.router.local.readNow(
       groupId,
       this.name,
-      this.client?.sendsNoTouch ? withNoTouch(body) : body,
+      this.client?.noTouch ? withNoTouch(body) : body,
       0,
       expectedRange,
       this.trackingNodeId,
@@ -187,7 +187,7 @@ export class SessionQueue {
 
   /** Queues a request without trying `readNow`. */
   add(groupId: number, original: RouteRequest): void {
-    const source = this.client?.sendsNoTouch ? { ...original, body: withNoTouch(original.body) } : original;
+    const source = this.client?.noTouch ? { ...original, body: withNoTouch(original.body) } : original;
     if (!source.skipsHold) this.requestCount++;
     this.holdIfKeysMoved();
     this.pendingCount++;
@@ -314,7 +314,7 @@ export class SessionQueue {
     if (leader.nodeId === nodeId || !forwarder.cluster.usesWriteIds(slotQueue.groupId)) return true;
     if (request.kind === 'write' || !request.mayBeLogged) return false;
     if (slotQueue.loggedReadsInFlight >= slotQueue.loggedReadsWindow) return false;
-    if (!startsWithReadsToLog(slotQueue.requests, forwarder.areReadsVetted)) return false;
+    if (!startsWithReadsToLog(slotQueue.requests)) return false;
     request.kind = 'write';
     return true;
   }

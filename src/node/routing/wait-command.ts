@@ -8,7 +8,6 @@
  * will ever have it, and the wait ends immediately.
  */
 
-import { TERM_QUERY_LEVEL } from '../../cluster/features.js';
 import { pause } from '../../runtime/env.js';
 import type { AckReply } from '../../slot/requests/wait-acks.js';
 import { minOf } from '../../util/lists.js';
@@ -103,7 +102,7 @@ class AckWait {
       if (reply.kind === 'acks') count = reply.count;
       if (reply.kind === 'acks' && !reply.lost) {
         if (count < needed) continue;
-        if (!needsCommit || fateOf(write) === 'committed' || !this.canLearnFate(write)) break;
+        if (!needsCommit || fateOf(write) === 'committed') break;
         await pause(env, Math.min(RETRY_MS, this.remainingMs()));
       } else if (reply.kind === 'acks' && write.progress === undefined) return 'lost';
       else if (reply.kind === 'acks' && fate === 'undecided') {
@@ -118,15 +117,6 @@ class AckWait {
 
   private get isOver(): boolean {
     return this.isDone || this.options.isClientClosed() || this.remainingMs() <= 0;
-  }
-
-  /** Until all nodes are upgraded, only a local replica can tell whether a write is committed. */
-  private canLearnFate({ groupId }: SessionWrite): boolean {
-    const { cluster } = this.deps.forwarder;
-    return (
-      cluster.topology().featureLevel >= TERM_QUERY_LEVEL ||
-      cluster.nodesWithLog(groupId).includes(cluster.nodeId)
-    );
   }
 
   /** A group is merged into another only when all of its members have its entire log. */

@@ -261,7 +261,7 @@ function decodeWriteId(input: ByteReader, requestId: number): WriteId {
 type MutableExecuteRequest = { -readonly [Name in keyof ExecuteRequest]: ExecuteRequest[Name] };
 
 // Returns the name of a session that uses client tracking: `@`, its node's id, a colon, and its original
-// name. Leaders that run an older release have only this name to find the node that must receive
+// name. A remote leader has only this name to find the node that must receive
 // invalidations, so it is used between nodes. Within a node, the request carries the node id in a field.
 
 export function trackingSessionName(nodeId: number, name: string): string {

@@ -4,7 +4,6 @@
  */
 import { cp, open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { VALUE_LOG_LEVEL } from '../../cluster/features.js';
 import type { Env } from '../../runtime/env.js';
 import { SALVAGE_RECORD } from '../../slot/model/internal-records.js';
 import { internalKey } from '../../slot/model/key-encoding.js';
@@ -45,18 +44,16 @@ export class SalvageOutput {
     readonly binlog: Binlog,
   ) {}
 
-  static async create(env: Env, directory: string, featureLevel: number): Promise<SalvageOutput> {
+  static async create(env: Env, directory: string): Promise<SalvageOutput> {
     const files = nodeFiles(directory);
     await using onFailure = new AsyncDisposableStack();
     const database = await openLevelEngine(join(directory, 'engine'), { openFilesMax: 100 });
     const tree = await openChecksumEngine(onFailure.adopt(database, closeQuietly));
-    const mayCreate = (): boolean => featureLevel >= VALUE_LOG_LEVEL;
     const engine = await openValueLogEngine(tree, {
       env,
       files,
       settings: VALUE_LOG_SETTINGS,
       layout: ROW_LAYOUT,
-      mayCreate,
     });
     onFailure.adopt(engine, closeQuietly);
     const { binlog } = await openBinlog(files, BINLOG_OPTIONS, () => 0);

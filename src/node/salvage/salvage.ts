@@ -73,10 +73,7 @@ export async function salvage(
     );
     const replicas = await inventory.findReplicas(binlog, view, nodeId, options.assign ?? []);
 
-    const output =
-      options.output === undefined
-        ? undefined
-        : await SalvageOutput.create(env, options.output, view.featureLevel);
+    const output = options.output === undefined ? undefined : await SalvageOutput.create(env, options.output);
     cleanups.push(async () => output?.close());
     if (output !== undefined) await copyTombstones(binlog, output);
     const [isUnsafe, newStateId] = [options.unsafe === true, (): number => ++inventory.lastStateId];

@@ -1,7 +1,6 @@
 /** Connects a client's search command to the slots of its table. */
 
-import { SEARCH_LEVEL, SEGMENTS_LEVEL, SKIP_INITIAL_SCAN_LEVEL } from '../../cluster/features.js';
-import { type Args, CommandError } from '../../commands/core/command-spec.js';
+import type { Args } from '../../commands/core/command-spec.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import { pause } from '../../runtime/env.js';
 import type { SearchTable } from '../../search/coordinator.js';
@@ -21,11 +20,6 @@ export interface SearchClient extends Pick<SearchTable, 'tableId' | 'user' | 'ma
 /** Resolves once the client's earlier requests have completed, so that the command sees their writes. */
 export async function openSearchTable(client: SearchClient): Promise<SearchTable> {
   const { queue, tableId, user, execute, mayAccessPrefixes } = client;
-  const requireLevel = (feature: string, level: number): void => {
-    if (client.topology().featureLevel < level)
-      throw new CommandError(`ERR ${feature} needs feature level ${level}; upgrade all nodes first`);
-  };
-  requireLevel('search', SEARCH_LEVEL);
   await new Promise<void>((resolve) => queue.afterPendingRequests(resolve));
   const { env, settings } = queue.router;
   const exchange: SearchTable['exchange'] = async (kind, to, talk) => {
@@ -60,17 +54,13 @@ export async function openSearchTable(client: SearchClient): Promise<SearchTable
       if (env.monotonicMs() >= tried.untilMs) return Promise.all(talks);
     }
   };
-  const requireOption = (name: string): void => requireLevel(name, SKIP_INITIAL_SCAN_LEVEL);
-  const hasSegments = client.topology().featureLevel >= SEGMENTS_LEVEL;
   return {
     tableId,
     env,
     user,
-    hasSegments,
     exchange,
     execute,
     unlinkIndexed: (indexId, key) => unlinkIndexed(client, indexId, key),
-    requireOption,
     mayAccessPrefixes,
   };
 }

@@ -1,6 +1,5 @@
 /** What a split or merge needs from the search indexes of a slot that this node leads. */
 
-import { SEGMENTS_LEVEL } from '../../cluster/features.js';
 import {
   committedSegments,
   readIndexRecord,
@@ -15,8 +14,7 @@ import { StateRecords } from '../../slot/state/index/index-reader.js';
 import type { NodeSlot } from '../node-slot.js';
 
 export function indexesOf(slot: NodeSlot): SlotIndexes | undefined {
-  const isReady = slot.isLeaderUpToDate && !slot.isClosed && slot.peers.featureLevel() >= SEGMENTS_LEVEL;
-  return isReady
+  return slot.isLeaderUpToDate && !slot.isClosed
     ? (SlotIndexes.find(slot.state.postings) ?? SlotIndexes.of(new SlotIndexHost(slot)))
     : undefined;
 }
@@ -30,8 +28,5 @@ export function divideIndexes(slot: NodeSlot, splitKey: Position): boolean {
 /** Merging such a slot with one that has finished would leave neither format complete. */
 export function isRebuildingIndexes(slot: NodeSlot): boolean {
   const records = new StateRecords(slot.state);
-  return (
-    slot.peers.featureLevel() >= SEGMENTS_LEVEL &&
-    readIndexRecord(records).catalog.indexes.some(({ id }) => usesPostings(readManifest(records, id)))
-  );
+  return readIndexRecord(records).catalog.indexes.some(({ id }) => usesPostings(readManifest(records, id)));
 }

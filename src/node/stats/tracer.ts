@@ -15,7 +15,6 @@
  *   until it is committed and next to be applied.
  * - `apply`, which follows `log`: until the reply is ready.
  */
-import { TRACES_LEVEL } from '../../cluster/features.js';
 import { lookupCommand } from '../../commands/core/command-table.js';
 import type { RequestHandler } from '../../resp/connection.js';
 import type { Completion } from '../../resp/handler.js';
@@ -35,15 +34,17 @@ export class Tracer {
   private constructor(
     private readonly env: Pick<Env, 'monotonicMs' | 'wallMs' | 'random'>,
     private readonly exporter: TraceSink,
-    private readonly featureLevel: () => number,
   ) {}
 
   /** Returns a tracer, or undefined if tracing is disabled. */
-  static create(
-    { env, traces }: { readonly env: Env; readonly traces?: TraceSink | undefined },
-    featureLevel: () => number,
-  ): Tracer | undefined {
-    return traces && new Tracer(env, traces, featureLevel);
+  static create({
+    env,
+    traces,
+  }: {
+    readonly env: Env;
+    readonly traces?: TraceSink | undefined;
+  }): Tracer | undefined {
+    return traces && new Tracer(env, traces);
   }
 
   /** Wraps a client session so that a sample of its requests is traced. */
@@ -90,10 +91,9 @@ export class Tracer {
   }
 
   private createRequestTrace(span: OpenSpan): SlotRequestTrace {
-    const sendsContext = this.featureLevel() >= TRACES_LEVEL;
     const openStage = (name: string): OpenSpan =>
       this.openSpan(name, 'internal', span.context, {}, span.wallAtZeroMs);
-    return new SlotRequestTrace(span, openStage, sendsContext);
+    return new SlotRequestTrace(span, openStage);
   }
 
   private openSpan(
@@ -139,15 +139,11 @@ export class SlotRequestTrace implements WriteTrace {
   constructor(
     private readonly span: OpenSpan,
     private readonly openStage: (name: string) => OpenSpan,
-    private readonly sendsContext: boolean,
   ) {}
 
-  /**
-   * The trace context to send to the leader, or undefined while some nodes run a version that does not
-   * support it.
-   */
-  get context(): Buffer | undefined {
-    return this.sendsContext ? this.span.context : undefined;
+  /** The trace context to send to the leader. */
+  get context(): Buffer {
+    return this.span.context;
   }
 
   onLogged(): void {

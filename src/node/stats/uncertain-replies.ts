@@ -5,7 +5,7 @@ import { error, type Reply } from '../../resp/reply.js';
  * Why the outcome of a write is unknown:
  * - `unresolved`: no replica could tell in time, usually because the slot had no quorum.
  * - `reply_lost`: the replicas that could be asked had restarted, installed a snapshot or evicted the reply.
- * - `untracked`: the write had no id, because its table is asynchronous or some node runs an older release.
+ * - `untracked`: the write had no id, because its table is asynchronous.
  * - `partial`: a command for several slots succeeded in only some of them.
  */
 export type UncertainReason = 'unresolved' | 'reply_lost' | 'untracked' | 'partial';

@@ -7,7 +7,7 @@
  * topology is rewritten when its changes would use more space than the topology itself, which is always the
  * case for a small topology.
  *
- * Earlier releases read only `topology.json`, so a node writes the full topology when it shuts down.
+ * A node also writes the full topology when it shuts down.
  */
 
 import type { Topology } from '../../cluster/topology.js';

@@ -10,9 +10,9 @@
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import { databaseNumber } from '../../cluster/databases.js';
-import { FIRST_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds, isAbandoned } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
+import { PEER_LEVEL_MIN } from '../../cluster/peer-support.js';
 import { compareSlots } from '../../cluster/table-change.js';
 import type {
   Cut,
@@ -131,11 +131,11 @@ export class TopologyView {
   static readonly empty = new TopologyView({ clusterId: '', epoch: 0, nodes: [], tables: [] });
 
   /**
-   * The feature level (cluster version) that all nodes support. An older placement manager does not publish
-   * one.
+   * The feature level (cluster version) that all running nodes support. The topology has a lower one while some node
+   * has not registered since the cluster was stopped for an upgrade, but that node cannot return with its old release.
    */
   get featureLevel(): number {
-    return this.topology.featureLevel ?? FIRST_LEVEL;
+    return Math.max(this.topology.featureLevel ?? 0, PEER_LEVEL_MIN);
   }
 
   get epoch(): number {

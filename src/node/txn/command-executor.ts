@@ -67,14 +67,13 @@ export class CommandExecutor {
 
   constructor(
     private readonly tables: DistTxnTables,
-    /** Undefined if the cluster's feature level does not support reading whole slots. */
-    private readonly wholeSlotReader: WholeSlotReader | undefined,
+    private readonly wholeSlotReader: WholeSlotReader,
     private readonly deps: CommandExecutorDeps,
   ) {
     const { nowMs, keyspaceEventsEnabled, readInternal } = deps;
     const coordinatorTableId = tables.tableOfGroup(deps.coordinator)?.tableId;
     const getState = (tableId: number): SlotState => this.getState(tableId);
-    const isCounted = (tableId: number): boolean => wholeSlotReader?.isCounted(tableId) === true;
+    const isCounted = (tableId: number): boolean => wholeSlotReader.isCounted(tableId);
     this.txns = new TableTxns(tables, {
       getState,
       isCounted,
@@ -194,7 +193,7 @@ export class CommandExecutor {
     for (const need of needs) {
       if (need.kind === 'record' || need.kind === 'page') continue;
       const isLoaded =
-        need.kind === 'range' && this.wholeSlotReader?.load(state, this.tables.get(tableId), need.scanRange);
+        need.kind === 'range' && this.wholeSlotReader.load(state, this.tables.get(tableId), need.scanRange);
       if (!(await isLoaded)) return false;
     }
     return true;

@@ -16,7 +16,6 @@
  * rejection. After that, only the coordinator slot's log determines whether the transaction committed.
  */
 
-import { LOCK_WITHOUT_RECORDS_LEVEL, READ_VALIDATION_LEVEL } from '../../cluster/features.js';
 import { error, type Reply } from '../../resp/reply.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { OutOfMemory } from '../../runtime/memory/account.js';
@@ -213,7 +212,7 @@ export class TxnCoordinator {
   private lockAll(): Promise<Failure | undefined> {
     this.tables.clearCache();
     const fitsAtOnce = this.deps.memory.acquire(this.requiredLocks);
-    this.fetchesInBatches = this.deps.topology.featureLevel >= LOCK_WITHOUT_RECORDS_LEVEL && !fitsAtOnce;
+    this.fetchesInBatches = !fitsAtOnce;
     this.timeAndSeed = undefined;
     return this.locks.acquireAll(this.requiredLocks);
   }
@@ -255,9 +254,8 @@ export class TxnCoordinator {
     const { env, stateMachine, coordinator, keyspaceEventsEnabled, readInternal, distTxn } = deps;
     if (this.fetchesInBatches) await tables.fetchInBatches(this.requiredLocks, deps.memory);
     this.timeAndSeed ??= { nowMs: deps.nowMs(), seed: env.random.u32() };
-    this.wholeSlotReader = createWholeSlotReader(
+    this.wholeSlotReader = new WholeSlotReader(
       deps.id,
-      deps,
       (groupId, command) => this.read(groupId, command),
       this.holdWritesMs,
     );
@@ -373,21 +371,6 @@ function outcomeOfFailure(failure: unknown): Outcome<Reply> | MemoryContended | 
   if (failure instanceof OutOfMemory) return singleReply(error(failure.message));
   if (failure instanceof RowsUnavailable) return TIMED_OUT;
   throw failure;
-}
-
-/**
- * Returns the reader for commands that read whole slots, such as KEYS and DBSIZE, or undefined if some node
- * runs a release that does not support it.
- */
-export function createWholeSlotReader(
-  txnId: string | undefined,
-  { topology }: Pick<TxnCoordinatorDeps, 'topology'>,
-  read: (groupId: number, command: InternalCommand) => Promise<Reply>,
-  holdWritesMs = 0,
-): WholeSlotReader | undefined {
-  return topology.featureLevel < READ_VALIDATION_LEVEL
-    ? undefined
-    : new WholeSlotReader(txnId, read, holdWritesMs);
 }
 
 function writeHoldMs(attempt: number): number {

@@ -10,7 +10,6 @@
  * transactions may still commit in the term in which it is the leader.
  */
 
-import { READ_VALIDATION_LEVEL, SHARED_LOCKS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import { isRead, lookupCommand } from '../../commands/core/command-table.js';
 import { keyInOtherDatabase } from '../../commands/keys/databases.js';
@@ -182,7 +181,7 @@ export class DistTxnManager implements DistTxnDriver {
       ...{ distTxn, complete, deadlineMs: request.deadlineMs, isUnbatchable: distTxn.watched.length > 0 },
       ...{ topology, locks: this.computeLocks(topology, distTxn), writeId: request.writeId },
     };
-    const fastPathNames = this.findFastPathNames(distTxn, topology);
+    const fastPathNames = this.findFastPathNames(distTxn);
     if (fastPathNames === undefined) this.enqueue(coordinator, pending);
     else this.tryOptimisticRead(coordinator, pending, fastPathNames).catch(this.deps.fatal);
   }
@@ -192,11 +191,8 @@ export class DistTxnManager implements DistTxnDriver {
    * may not write, such as scripts. Returns undefined if the transaction should not be tried as a read,
    * because it writes, is expected to write, or has watched keys.
    */
-  private findFastPathNames(
-    { watched, commands }: DistTxn,
-    topology: TopologyView,
-  ): readonly string[] | undefined {
-    if (watched.length > 0 || topology.featureLevel < READ_VALIDATION_LEVEL) return undefined;
+  private findFastPathNames({ watched, commands }: DistTxn): readonly string[] | undefined {
+    if (watched.length > 0) return undefined;
     const fastPathNames: string[] = [];
     for (const { argv } of commands) {
       const spec = lookupCommand(argv);
@@ -257,12 +253,7 @@ export class DistTxnManager implements DistTxnDriver {
 
   private computeLocks(topology: TopologyView, distTxn: DistTxn): LocksByGroup {
     const tableOf = (tableId: number): TableInfo => topology.tableById(tableId)!;
-    return declaredLocks(
-      distTxn,
-      this.deps.stateMachine,
-      tableOf,
-      topology.featureLevel >= SHARED_LOCKS_LEVEL,
-    );
+    return declaredLocks(distTxn, this.deps.stateMachine, tableOf);
   }
 
   private getCoordinatorState(groupId: number): CoordinatorState | undefined {

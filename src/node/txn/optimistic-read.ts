@@ -5,8 +5,7 @@
  * The transaction reads each slot's keys at a different time. Each reply includes a read version, a token for
  * that point in time at the slot's leader. After running the commands, the transaction validates with each
  * slot that the keys are unchanged since that version. If they are, all values were current at a single point
- * in time, after the last read and before the first validation. If the last read overlapped no other read, it
- * needs no validation, because its own time is that point.
+ * in time, after the last read and before the first validation.
  */
 import { error, type Reply } from '../../resp/reply.js';
 import { OutOfMemory } from '../../runtime/memory/account.js';
@@ -18,10 +17,10 @@ import { isPageRow } from '../../slot/state/write-set.js';
 import type { LocksByGroup } from '../routing/dist-txn.js';
 import type { RouteOutcome } from '../routing/route.js';
 import { CommandExecutor, type ExecutionResult } from './command-executor.js';
-import { createWholeSlotReader, hasMessages, type TxnCoordinatorDeps } from './coordinator.js';
+import { hasMessages, type TxnCoordinatorDeps } from './coordinator.js';
 import { DistTxnTables, ReadLimitExceeded } from './dist-txn-tables.js';
 import { MemoryContended } from './record-memory.js';
-import { SlotsChanged } from './whole-slot-reader.js';
+import { SlotsChanged, WholeSlotReader } from './whole-slot-reader.js';
 
 export type OptimisticReadDeps = Pick<
   TxnCoordinatorDeps,
@@ -62,11 +61,6 @@ class ReadAborted extends Error {
 export class OptimisticRead {
   /** The reads so far, by Raft group id. Each has its keys and their read version. */
   private readonly readSet = new Map<number, ReadSet[]>();
-  /** Number of reads started so far. */
-  private readsStarted = 0;
-  private readsInFlight = 0;
-  /** The last read, if it overlapped no other read. */
-  private lastSoloRead: ReadSet | undefined;
   private readonly tables: DistTxnTables;
 
   constructor(private readonly deps: OptimisticReadDeps) {
@@ -94,7 +88,7 @@ export class OptimisticRead {
     };
     try {
       await this.readAllDeclaredKeys(locks);
-      const wholeSlotReader = createWholeSlotReader(undefined, this.deps, async (groupId, command) => {
+      const wholeSlotReader = new WholeSlotReader(undefined, async (groupId, command) => {
         const outcome = await this.deps.send('read', groupId, internalBatch(command));
         if (outcome.kind === 'rejected') throw new ReadAborted(outcome);
         return outcome.kind === 'done' ? outcome.replies[0]! : error('');
@@ -108,11 +102,8 @@ export class OptimisticRead {
       if (result.txns.flushedGroups.length > 0) return 'writes';
       if (this.deps.mayWrite && (result.txns.changedKeys.length > 0 || hasMessages(result.txns)))
         return 'writes';
-      const [isValid] = await Promise.all([
-        wholeSlotReader?.validate(),
-        this.validateReads(wholeSlotReader === undefined),
-      ]);
-      return isValid === false ? 'changed' : result;
+      const [isValid] = await Promise.all([wholeSlotReader.validate(), this.validateReads()]);
+      return isValid ? result : 'changed';
     } catch (error) {
       if (error instanceof ReadAborted) return error.outcome;
       if (error instanceof SlotsChanged) return 'changed';
@@ -123,8 +114,7 @@ export class OptimisticRead {
   }
 
   /**
-   * Reads the declared keys. If there is only one remote slot, it is read last and on its own, which saves
-   * the round trip to validate it.
+   * Reads the declared keys. If there is only one remote slot, it is read last and on its own.
    */
   private async readAllDeclaredKeys(locks: LocksByGroup): Promise<void> {
     const { coordinator, memory } = this.deps;
@@ -148,16 +138,11 @@ export class OptimisticRead {
   }
 
   private async readKeys(groupId: number, keys: readonly Buffer[]): Promise<readonly Reply[]> {
-    const isOnlyRead = this.readsInFlight++ === 0;
-    const readNumber = ++this.readsStarted;
-    this.lastSoloRead = undefined;
     const [readVersion, ...rows] = await this.sendRead(groupId, { kind: 'readKeys', keys });
     if (readVersion?.kind !== 'bulk') throw new ReadAborted('changed');
     const seen = { readVersion: readVersion.bytes.toString('latin1'), keys };
     const groupReads = this.readSet.getOrInsertComputed(groupId, () => []);
     groupReads.push(seen);
-    this.readsInFlight--;
-    if (isOnlyRead && readNumber === this.readsStarted) this.lastSoloRead = seen;
     return rows;
   }
 
@@ -179,14 +164,12 @@ export class OptimisticRead {
   }
 
   /**
-   * Throws `ReadAborted` if a key has changed since it was read. If `skipLast` is set, the last read is not
-   * validated.
+   * Throws `ReadAborted` if a key has changed since it was read.
    */
-  private async validateReads(skipLast: boolean): Promise<void> {
-    const validations = [...this.readSet].map(async ([groupId, all]) => {
-      const seen = skipLast ? all.filter((read) => read !== this.lastSoloRead) : all;
-      if (seen.length > 0) await this.sendRead(groupId, { kind: 'compareKeys', readSets: seen, rows: [] });
-    });
+  private async validateReads(): Promise<void> {
+    const validations = [...this.readSet].map(([groupId, readSets]) =>
+      this.sendRead(groupId, { kind: 'compareKeys', readSets, rows: [] }),
+    );
     await Promise.all(validations);
   }
 

@@ -2,7 +2,6 @@
  * Checks a cross-slot transaction against size limits and free disk space. The coordinator does this, because the
  * participants see only locks and write sets, and cannot tell whether the commands add data.
  */
-import { CALL_FLAGS_LEVEL } from '../../cluster/features.js';
 import { lookupCommand } from '../../commands/core/command-table.js';
 import { mayNeedSpace } from '../../commands/core/state-machine.js';
 import { keyInOtherDatabase } from '../../commands/keys/databases.js';
@@ -30,7 +29,7 @@ export function checkSpace(
   const commands: TableCommand[] = [];
   for (const command of distTxn.commands) {
     const shortage = shortageOf(command);
-    if (shortage && (topology.featureLevel < CALL_FLAGS_LEVEL || !isScript(command))) return shortage;
+    if (shortage && !isScript(command)) return shortage;
     commands.push(shortage ? withShortage(command, shortage) : command);
   }
   return { ...distTxn, commands };

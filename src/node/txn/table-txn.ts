@@ -10,7 +10,6 @@
  * incarnation of the value. Pages must be stored in the same slot as their key, so a value that moves to a
  * key in another slot or table is copied to new pages there.
  */
-import { TXN_DROPS_INDEXES_LEVEL } from '../../cluster/features.js';
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Position } from '../../slot/model/position.js';
 import {
@@ -157,7 +156,7 @@ export class TableTxn extends WriteTxn {
     // A fault repeats the whole command, so everything is loaded before the first deletion.
     this.prefetch(keys);
     for (const key of keys) this.delete(key);
-    this.dropsIndexes = this.deps.featureLevel >= TXN_DROPS_INDEXES_LEVEL;
+    this.dropsIndexes = true;
   }
 }
 

@@ -47,7 +47,7 @@ export class WholeSlotReader {
     /** Sends an internal command to the group's leader, and resolves to its reply. */
     private readonly read: (groupId: number, command: InternalCommand) => Promise<Reply>,
     /** Maximum time for which the slots delay other writes, because earlier attempts failed without that. */
-    private readonly holdWritesMs: number,
+    private readonly holdWritesMs = 0,
   ) {}
 
   isCounted(tableId: number): boolean {

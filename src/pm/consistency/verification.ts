@@ -9,7 +9,6 @@
  * the resulting slots are checked again from the beginning.
  */
 import { NEW_PASS, type Pass, type PassRequest } from '../../cluster/consistency.js';
-import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import type { GroupInfo, NodeInfo, TableInfo } from '../../cluster/topology.js';
 import type { VerifyProblem, VerifyResponse } from '../../rpc/admin/verify-wire.js';
@@ -17,7 +16,7 @@ import { type Env, every, pause } from '../../runtime/env.js';
 import { formatInterval } from '../../slot/model/position.js';
 import { intervalOf, slotOfGroup } from '../../slot/model/table-layout.js';
 import { PmError } from '../errors.js';
-import { clusterFeatureLevel, type State } from '../model.js';
+import type { State } from '../model.js';
 import { describeMismatch, nodeNames } from './mismatches.js';
 
 export interface VerificationDeps {
@@ -57,17 +56,9 @@ export class Verification {
     private readonly tableName: string,
   ) {}
 
-  /**
-   * Runs the check. Rejects with a `PmError` if the table does not exist or some node is too old to support
-   * the check.
-   */
+  /** Runs the check. Rejects with a `PmError` if the table does not exist. */
   async run(): Promise<void> {
     const { deps, totals } = this;
-    if (clusterFeatureLevel(deps.state()) < CONSISTENCY_CHECK_LEVEL)
-      throw new PmError(
-        'FAILED_PRECONDITION',
-        'some nodes run a version that does not support consistency checks; upgrade all nodes first',
-      );
     const timer = every(deps.env, REPORT_INTERVAL_MS, () => this.report(false));
     try {
       for (

@@ -74,7 +74,7 @@ export class Dashboard {
       return (response as { readonly json: string }).json;
     } catch (error) {
       if (error instanceof HttpError && error.status === 404) throw error;
-      // The leader is unreachable, or runs an older release.
+      // The leader is unreachable.
       return JSON.stringify(await this.notLeaderView(leader, metadata));
     }
   }

@@ -29,7 +29,6 @@ export interface Overview {
   readonly clusterId: string;
   /** Health warnings, most severe first. Empty if the cluster is healthy. */
   readonly risks: readonly { readonly kind: string; readonly text: string }[];
-  /** Absent if the PM leader runs a release before 0.3. */
   readonly backup?: BackupView;
   readonly now: ClusterLoad;
   readonly nodes: readonly NodeRow[];
@@ -92,7 +91,7 @@ export interface NodeLoad extends Pick<ProcessState, 'jobs' | 'accounts'> {
   readonly diskBytes: number;
   /** The reason why the node is not ready for clients, or empty if it is ready. */
   readonly waitsFor: string;
-  /** Absent if the node is starting or runs an older version. */
+  /** Absent if the node is starting. */
   readonly storage?: NodeStorage;
 }
 
@@ -127,7 +126,7 @@ export interface TableRow {
    */
   readonly leaderless: number;
   readonly changing: number;
-  /** 0 if the table has no limit. The limit and the policy are absent if the PM leader runs an older release. */
+  /** 0 if the table has no limit. */
   readonly sizeLimitBytes?: number;
   readonly evictionPolicy?: string;
 }

@@ -16,7 +16,7 @@ import { type LeaderView, LIVENESS_TIMEOUT_MS, type NodeRegistry } from '../node
 import type { ReplicasView } from '../replicas/quorum.js';
 
 export class HealthView implements ReplicasView {
-  /** The observations of the nodes that have a session. Older versions do not send any. */
+  /** The observations of the nodes that have a session. */
   readonly observations = new Map<number, NodeHealth>();
   /** For each node, the observers that cannot reach it. */
   private readonly unreachableFrom = new Map<number, Map<number, UnreachablePeer>>();

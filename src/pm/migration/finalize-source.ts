@@ -8,7 +8,6 @@
  * built-in PM stores the metadata. The source never publishes the resulting topology. The destination does.
  */
 
-import { BUILT_IN_PM_LEVEL, FIRST_LEVEL } from '../../cluster/features.js';
 import { isManagerTable, MANAGER_TABLE, MANAGER_TABLE_REPLICAS } from '../../cluster/manager-table.js';
 import type { PmHome } from '../../rpc/admin/move-client.js';
 import { managerAddresses } from '../../rpc/placement/manager-addresses.js';
@@ -20,7 +19,6 @@ import { nextUserTableId, type PlacementView, planTableOnNodes } from '../tables
 import { slotMigrationId } from './migration-state.js';
 
 export function finalizeSourceForPm(state: State, { moveId, description, address }: PmHome): Change {
-  rejectIfAny(outdatedNodeProblems(state));
   const addresses = address === '' ? [] : [address];
   const move = { kind: 'left', id: moveId, to: description, addresses } as const;
   const metadataTable = state.tables.find(isManagerTable);
@@ -39,7 +37,6 @@ export function finalizeSourceForPm(state: State, { moveId, description, address
 export function finalizeSourceForNodes(state: State, view: PlacementView): Change | undefined {
   if (state.tables.some(isManagerTable)) return undefined;
   rejectIfAny([
-    ...outdatedNodeProblems(state),
     ...describeNodeProblem(
       state.nodes.filter(({ managerPort }) => managerPort === undefined),
       'do not have manager: true',
@@ -79,15 +76,6 @@ export function finalizeSourceForNodes(state: State, view: PlacementView): Chang
   );
   const move = { kind: 'left', id: slotMigrationId(groupId), to: 'the nodes', addresses } as const;
   return { ...creation, cluster: { ...creation.cluster, move } };
-}
-
-function outdatedNodeProblems({ nodes }: State): readonly string[] {
-  const older = nodes.filter(({ featureLevel = FIRST_LEVEL }) => featureLevel < BUILT_IN_PM_LEVEL);
-  return describeNodeProblem(
-    older,
-    'run an older release',
-    'upgrade them one at a time, or remove those that have failed permanently',
-  );
 }
 
 function describeNodeProblem(

@@ -90,8 +90,6 @@ export class ClusterCompaction {
       return 'the node stopped reporting progress before the compaction finished';
     } catch (error) {
       const { code } = error as { readonly code?: number };
-      if (code === status.UNIMPLEMENTED)
-        return 'the node runs an earlier version that does not support this operation; upgrade it';
       if (code !== status.UNAVAILABLE && code !== status.CANCELLED) return grpcErrorMessage(error);
       return `the node is down, or PM cannot reach it at ${hostPort(node.host, node.peerPort)}`;
     }

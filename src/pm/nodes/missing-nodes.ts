@@ -37,7 +37,7 @@ export class MissingNodes {
     const due = missing.filter(({ nodeId }) => this.dueMs.get(nodeId)! <= nowMs).slice(0, NODES_PER_TICK_MAX);
     for (const node of due) {
       this.dueMs.set(node.nodeId, nowMs + RESEND_INTERVAL_MS);
-      // The call fails if the node is down or runs an older version.
+      // The call fails if the node is down.
       void this.sendAddress(node, state.cluster).catch(() => {});
     }
   }

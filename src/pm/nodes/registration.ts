@@ -7,13 +7,13 @@
  * started from a stale copy of the directory.
  */
 
-import { FIRST_LEVEL, SPLITS_LEVEL, USERS_LEVEL } from '../../cluster/features.js';
+import { FIRST_LEVEL } from '../../cluster/features.js';
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { Boot, NodeInfo } from '../../cluster/topology.js';
 import type { TopologyCounters } from '../../cluster/topology-counters.js';
 import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
-import { type Change, type NodeRecord, needsSplitSupport, type RemovedNode, type State } from '../model.js';
+import type { Change, NodeRecord, RemovedNode, State } from '../model.js';
 
 export interface Registration {
   readonly registrationKey: string;
@@ -73,22 +73,10 @@ export function planRegistration(state: State, registration: Registration): Chan
   const boot = registration.boot ?? node?.boot;
   const registeredEpoch = state.cluster.epoch + 1;
   const { featureLevel = FIRST_LEVEL } = registration;
-  if (state.users.length > 0 && featureLevel < USERS_LEVEL) {
-    const reason = "the cluster has ACL users, which this node's version does not support; upgrade the node";
-    throw new PmError('FAILED_PRECONDITION', reason);
-  }
-  if (state.tables.some(needsSplitSupport) && featureLevel < SPLITS_LEVEL) {
-    const reason =
-      "the cluster has split or range-partitioned slots, which this node's version does not support; upgrade the node";
-    throw new PmError('FAILED_PRECONDITION', reason);
-  }
   if (state.tables.some(isManagerTable) && address.managerPort === undefined) {
     const reason =
       'every node in this cluster must run the built-in placement manager, but this node does not';
-    throw new PmError(
-      'FAILED_PRECONDITION',
-      `${reason}; set manager: true in its configuration, and upgrade it if it runs an older version`,
-    );
+    throw new PmError('FAILED_PRECONDITION', `${reason}; set manager: true in its configuration`);
   }
   const identity = { nodeId, registrationKey, registeredEpoch, featureLevel };
   const putNode = {

@@ -21,7 +21,7 @@ import { sharesMachineWithAny } from '../replica-placement.js';
 import { rejectIfQuorumLost } from '../replicas/quorum.js';
 import { planMerge } from '../slots/merges.js';
 import { requireRecordedRanges } from '../slots/missed-changes.js';
-import { remainingSlotChanges, requireSplitSupport } from '../slots/split-merge-progress.js';
+import { remainingSlotChanges } from '../slots/split-merge-progress.js';
 import { pinSlotCount, planSplit, rejectOtherSplit, type SplitPoint } from '../slots/splits.js';
 import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
 import { rejectIfManagerTable } from '../validate.js';
@@ -207,7 +207,6 @@ export class Operations {
     const { groupId } = requireSlot(this.catalog.requireState(), tableName, slot);
     const { tableId } = findTable(this.catalog.requireState(), tableName)!;
     return this.start({ kind, tableId, groupId }, (state) => {
-      requireSplitSupport(state);
       const change = decide(state);
       requireRecordedRanges(findTable(state, tableName)!, this.view);
       return { groupIds: [groupId], change };
@@ -224,7 +223,6 @@ export class Operations {
       throw new PmError('INVALID_ARGUMENT', `slots: ${slots} is not valid, expected 1 to ${HASH_SLOTS}`);
     const { tableId } = table;
     return this.start({ kind: 'slots', tableId, slots }, (state) => {
-      requireSplitSupport(state);
       const previous = state.operations.find(
         (candidate) => isRunning(candidate) && candidate.kind === 'slots' && candidate.tableId === tableId,
       );

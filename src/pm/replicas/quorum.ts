@@ -90,8 +90,7 @@ export function quorumStatus(group: GroupInfo, view: ReplicasView): QuorumStatus
 
 /** Returns all replicas of the group that nodes have reported, except abandoned ones. */
 export function reportedReplicas(group: GroupInfo, view: ReplicasView): readonly ReportedReplica[] {
-  // Followers that run an older version do not report their own member identity, so look it up in the latest
-  // configuration.
+  // If a report has no configuration, the member's identity is looked up in the latest one.
   const newest = allMembers(latestConfiguration(group, view));
   return replicaReports(group, view).flatMap(([nodeId, report]): readonly ReportedReplica[] => {
     const members = report.configuration === undefined ? newest : allMembers(report.configuration);

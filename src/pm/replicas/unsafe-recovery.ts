@@ -14,7 +14,6 @@
  * (`pm/replicas/up-replicate.ts`).
  */
 
-import { FIRST_LEVEL, RECOVERY_FENCE_LEVEL, UNSAFE_RECOVERY_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds, hasMember, isAbandoned } from '../../cluster/group-members.js';
 import type { GroupInfo, GroupMember, TableInfo } from '../../cluster/topology.js';
 import { type Env, pause } from '../../runtime/env.js';
@@ -23,7 +22,7 @@ import { maxOf } from '../../util/lists.js';
 import { plural } from '../../util/plural.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
-import { type Change, clusterFeatureLevel, findTable, requireSlot, type State } from '../model.js';
+import { type Change, findTable, requireSlot, type State } from '../model.js';
 import { reportsOtherRange } from '../slots/missed-changes.js';
 import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
 import { withMembers } from '../tables.js';
@@ -108,7 +107,6 @@ export function planUnsafeRecovery(
     reject(
       `does not need recovery: it has a quorum (${liveVoters.length} of ${plural(voters.length, 'replica')} available) and will elect a leader automatically`,
     );
-  requireRecoverySupport(state, view);
   const survivor = mostUpToDateReplica(group, voters, view);
   if (survivor === undefined) return reject('cannot be recovered: no live node has a usable replica');
   const { nodeId } = survivor.member;
@@ -118,9 +116,7 @@ export function planUnsafeRecovery(
   const recovery = {
     survivor: survivor.member,
     givenUp: membersToAbandon(group, survivor, spared, voters, view),
-    ...(clusterFeatureLevel(state) >= RECOVERY_FENCE_LEVEL && {
-      fence: { incarnation: nextIncarnation, groupId: state.cluster.nextGroupId, spared },
-    }),
+    fence: { incarnation: nextIncarnation, groupId: state.cluster.nextGroupId, spared },
   };
   invariant(!isAbandoned(recovery, survivor.member), 'the surviving replica must not be abandoned', {
     groupId: group.groupId,
@@ -174,20 +170,6 @@ function membersToAbandon(
   for (const member of [...voters, ...failedMembers(group, view), ...reported])
     if (!hasMember([...spared, ...givenUp], member)) givenUp.push(member);
   return givenUp;
-}
-
-/**
- * Throws if a live node runs a version that cannot read the log entry that makes the survivor the only voter.
- */
-function requireRecoverySupport(state: State, view: ReplicasView): void {
-  const older = state.nodes.find(
-    ({ nodeId, featureLevel = FIRST_LEVEL }) => featureLevel < UNSAFE_RECOVERY_LEVEL && view.isAlive(nodeId),
-  );
-  if (older === undefined) return;
-  throw new PmError(
-    'FAILED_PRECONDITION',
-    `${nodeLabel(state, older.nodeId)} runs a version that does not support unsafe recovery; upgrade it first`,
-  );
 }
 
 function describeDataLoss(

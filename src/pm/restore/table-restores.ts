@@ -4,7 +4,6 @@
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
-import { TABLE_RESTORE_LEVEL } from '../../cluster/features.js';
 import { toTableLimit } from '../../cluster/table-limit.js';
 import { hashesOf } from '../../cluster/table-passwords.js';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -14,7 +13,7 @@ import { intervalOf, slotOf } from '../../slot/model/table-layout.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
 import type { Risk } from '../health/risks.js';
-import { acceptsReplicas, type Change, clusterFeatureLevel, findTable, type State } from '../model.js';
+import { acceptsReplicas, type Change, findTable, type State } from '../model.js';
 import { countMachines } from '../replica-placement.js';
 import { placementCandidates, replicaCountFields, targetReplicaCount } from '../replicas/replica-count.js';
 import { addSplits, pinSlotCount, type SplitRequest } from '../slots/splits.js';
@@ -43,7 +42,6 @@ export class TableRestores {
     rejectIfManagerTable(name, 'it cannot be restored');
     if (restoreId === undefined) throw new PmError('INVALID_ARGUMENT', 'restore_id: must be set');
     await this.catalog.commit((state) => {
-      requireRestoreSupport(clusterFeatureLevel(state));
       const table = findTable(state, name);
       if (table?.restoreId === restoreId) return undefined;
       const fields = ['tableId', 'restoreId', 'passwordHash'] as const;
@@ -80,11 +78,6 @@ export class TableRestores {
     });
     this.log.info('table restore ended', { tableId });
   }
-}
-
-export function requireRestoreSupport(featureLevel = 0): void {
-  if (featureLevel < TABLE_RESTORE_LEVEL)
-    throw new PmError('FAILED_PRECONDITION', 'some nodes run an older version; upgrade all nodes first');
 }
 
 export function restoreRisks({ tables }: State): readonly Risk[] {

@@ -99,7 +99,7 @@ function isDerivedFrom(name: string, hostName: string): boolean {
   return name.startsWith(hostName) && /^(-\d+)?$/.test(name.slice(hostName.length));
 }
 
-/** Returns whether the joining node has this address. Older versions send no address, so they never match. */
+/** Returns whether the joining node has this address. */
 function hasAddress(joining: JoiningNode, host: string | undefined, port: number | undefined): boolean {
   return Boolean(joining.port) && joining.host === host && joining.port === port;
 }

@@ -3,7 +3,6 @@
  * trust agent (`join/rotation/trust-agent.ts`) its view of the cluster.
  */
 import { type handleServerStreamingCall, type Server, status } from '@grpc/grpc-js';
-import { CA_ROTATION_LEVEL } from '../../cluster/features.js';
 import type { Topology } from '../../cluster/topology.js';
 import type { TrustAgent } from '../../join/rotation/trust-agent.js';
 import type { ClusterView } from '../../join/rotation/trust-exchange.js';
@@ -29,8 +28,6 @@ export function createClusterView(source: TrustViewSource): ClusterView {
         address: managerAddress(node),
       })),
     unsupportedReason: () => {
-      if ((source.topology().featureLevel ?? 1) < CA_ROTATION_LEVEL)
-        return 'some nodes run an earlier version of Talus; upgrade or remove them first';
       if (source.usesBuiltInPm()) return undefined;
       return 'the cluster uses a standalone placement manager; run `talus pm move --to-nodes` first';
     },

@@ -25,7 +25,6 @@ import type { PlannedAction, Planner } from '../planner-loop.js';
 import { chooseLoadSplitKey, type LoadSplitDecision, type SplitBlockedReason } from './load-split-key.js';
 import { addMerges, chooseMerges } from './merges.js';
 import { findSlotWithOtherRange, type RangesView } from './missed-changes.js';
-import { supportsSplits } from './split-merge-progress.js';
 import { addSplits, CONCURRENT_SPLITS_MAX, findMidpoint, type SplitRequest } from './splits.js';
 
 export interface AutoSplitLimits {
@@ -91,7 +90,7 @@ export class AutoSplitter implements Planner {
 
   private nextChange(state: State): Change | undefined {
     const { bytes, ops, busy = 0 } = this.limits;
-    if (bytes + ops + busy === 0 || !supportsSplits(state)) return undefined;
+    if (bytes + ops + busy === 0) return undefined;
     for (const table of userTables(state.tables)) {
       const hasOperation = state.operations.some(
         (operation) =>

@@ -1,13 +1,7 @@
-/**
- * Computes the progress of an operation that splits or merges slots, and checks that all nodes support such
- * operations.
- */
+/** Computes the progress of an operation that splits or merges slots. */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
-import { SPLITS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
-import { PmError } from '../errors.js';
-import { clusterFeatureLevel, type State } from '../model.js';
 import type { Operation } from '../operations/operation.js';
 
 /**
@@ -18,15 +12,4 @@ import type { Operation } from '../operations/operation.js';
 export function remainingSlotChanges({ kind, groupId, slots }: Operation, table: TableInfo): number {
   if (kind !== 'slots') return splittingOrMergingGroups(table).has(groupId!) ? 1 : 0;
   return Math.max(Math.abs(slots! - table.slots), splittingOrMergingGroups(table).size > 0 ? 1 : 0);
-}
-
-export function supportsSplits(state: State): boolean {
-  return clusterFeatureLevel(state) >= SPLITS_LEVEL;
-}
-
-export function requireSplitSupport(state: State): void {
-  if (supportsSplits(state)) return;
-  const reason =
-    'at least one registered node runs a version that cannot split or merge slots; upgrade all nodes first';
-  throw new PmError('FAILED_PRECONDITION', reason);
 }

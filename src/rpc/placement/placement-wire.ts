@@ -54,7 +54,7 @@ export interface SessionRequest {
 export interface WireReport extends Omit<ReportDelta, 'replicas'> {
   readonly replicas: readonly WireReplica[];
   readonly damaged: readonly CorruptMember[];
-  /** Absent if the node reported its activity very recently, or runs an earlier release. */
+  /** Absent if the node reported its activity very recently. */
   readonly activity?: Activity | null;
   readonly rollbackWarning?: string;
 }

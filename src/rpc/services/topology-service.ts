@@ -12,6 +12,7 @@ import type {
   UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
+import { describeUnsupportedPeer } from '../../cluster/peer-support.js';
 import type { ReplicaRange } from '../../cluster/replica-range.js';
 import type { Topology } from '../../cluster/topology.js';
 import type { Env } from '../../runtime/env.js';
@@ -108,15 +109,13 @@ export async function fetchTopology(address: string, security: Security, env: En
   return decodeTopology(response.topology!);
 }
 
-/** Fetches the key ranges of a node's replicas. Resolves to undefined if the node's version cannot report them. */
-export function fetchRanges(
-  address: string,
-  security: Security,
-  env: Env,
-): Promise<readonly ReplicaRange[] | undefined> {
+/** Fetches the key ranges of a node's replicas. */
+export function fetchRanges(address: string, security: Security, env: Env): Promise<readonly ReplicaRange[]> {
   return callNode<ListRangesResponse>(address, security, env, 'ListRanges', {}).then(
     ({ replicas }) => replicas.map(decodeReplicaRange),
-    (error: ServiceError) => (error.code === status.UNIMPLEMENTED ? undefined : Promise.reject(error)),
+    (error: ServiceError) => {
+      throw error.code === status.UNIMPLEMENTED ? new Error(describeUnsupportedPeer('the node')) : error;
+    },
   );
 }
 

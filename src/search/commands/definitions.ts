@@ -22,8 +22,7 @@ const DELETION_ROUNDS = { min: 100, perBatch: 10 };
 export async function create(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
   const index = parseCreate(input);
   coordinator.checkAccess(index, 'read');
-  checkFeatures(coordinator, index);
-  if (index.partial !== undefined) coordinator.table.requireOption('SKIPINITIALSCAN');
+  checkFilter(index);
   await coordinator.changeCatalog((catalog) => {
     if (findIndex(catalog, index.name) !== undefined) throw new CommandError('Index already exists');
     const indexes = [...catalog.indexes, { id: catalog.nextId, ...index }];
@@ -36,7 +35,6 @@ export async function create(coordinator: Coordinator, input: ArgumentReader): P
 export async function alter(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
   const name = input.text('index');
   const skipsScan = input.accept('SKIPINITIALSCAN');
-  if (skipsScan) coordinator.table.requireOption('SKIPINITIALSCAN');
   if (!input.accept('SCHEMA')) throw new CommandError('ALTER must be followed by SCHEMA');
   if (!input.accept('ADD')) throw new CommandError('Unknown action passed to ALTER SCHEMA');
   const fieldsAt = input.at;
@@ -46,7 +44,7 @@ export async function alter(coordinator: Coordinator, input: ArgumentReader): Pr
     const { length } = index.fields;
     const { partial = { scannedFields: length, completeFields: length }, ...rest } = index;
     const altered = { ...rest, fields: parseFields(input, index), ...(skipsScan && { partial }) };
-    checkFeatures(coordinator, altered);
+    checkFilter(altered);
     return checkSize({
       ...catalog,
       indexes: catalog.indexes.map((other) => (other === index ? altered : other)),
@@ -56,9 +54,7 @@ export async function alter(coordinator: Coordinator, input: ArgumentReader): Pr
   return OK;
 }
 
-function checkFeatures({ table }: Coordinator, { rules, fields }: NewIndex): void {
-  if (fields.some(({ type }) => type === 'GEOSHAPE')) table.requireOption('GEOSHAPE');
-  if (rules !== undefined) table.requireOption('FILTER, LANGUAGE_FIELD, SCORE_FIELD or PAYLOAD_FIELD');
+function checkFilter({ rules }: NewIndex): void {
   if (rules?.filter !== undefined) compileIndexFilter(rules.filter);
 }
 

@@ -60,11 +60,7 @@ export async function info(coordinator: Coordinator, input: ArgumentReader): Pro
     ['cursor_stats', namedMap([])],
     ...(index.stopWords === undefined ? [] : [['stopwords_list', texts(index.stopWords)] as const]),
     ['Index Errors', namedMap([['indexing failures', failures]])],
-    // A leader of an older version does not report `isLegacy`.
-    [
-      'legacy_slots',
-      integer(slots.filter(({ isLegacy }) => isLegacy || !coordinator.table.hasSegments).length),
-    ],
+    ['legacy_slots', integer(slots.filter(({ isLegacy }) => isLegacy).length)],
   ]);
 }
 

@@ -46,7 +46,6 @@ export async function profile(
   if (kind !== 'SEARCH' && kind !== 'AGGREGATE')
     throw new CommandError('No `SEARCH` or `AGGREGATE` provided');
   if (!input.accept('QUERY')) throw new CommandError('The QUERY keyword is expected');
-  coordinator.table.requireOption('FT.PROFILE');
   const index = coordinator.requireIndex(await coordinator.readCatalog(), name);
   const command = new ArgumentReader([name].concat(input.rest()).map(fromLatin1), 0);
   const [options, planTime] = await timed(coordinator, () => plan(coordinator, kind, input, index));

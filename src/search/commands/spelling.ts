@@ -115,9 +115,7 @@ export async function countTerms(
     isCounted: true,
   }));
   if (results === undefined)
-    throw new CommandError(
-      'ERR the command is not available until all nodes are upgraded and the index is rebuilt',
-    );
+    throw new CommandError('ERR the command is not available until the index is rebuilt');
   const counts = new Map<string, number>();
   for (const { hits } of results)
     await budget.forEach(hits, ([term, count]) => counts.set(term, count + (counts.get(term) ?? 0)));

@@ -20,7 +20,6 @@ function withList(lists: WordLists | undefined, name: string, words: ReadonlySet
 
 export function changeDictionary(action: 'add' | 'delete') {
   return async (coordinator: Coordinator, input: ArgumentReader): Promise<Reply> => {
-    coordinator.table.requireOption('a spelling dictionary');
     const [name, terms] = [input.text('dictionary'), input.rest()];
     let changed = 0;
     await coordinator.changeCatalog((catalog) => {
@@ -42,7 +41,6 @@ export async function dumpDictionary(coordinator: Coordinator, input: ArgumentRe
 }
 
 export async function updateSynonyms(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
-  coordinator.table.requireOption('FT.SYNUPDATE');
   const [name, group] = [input.text('index'), input.text('group')];
   // Queries are expanded, so a group cannot leave out the documents that already exist.
   if (input.accept('SKIPINITIALSCAN')) throw unsupported('the SKIPINITIALSCAN option of FT.SYNUPDATE');

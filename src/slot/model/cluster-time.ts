@@ -20,8 +20,7 @@ export interface TimeBounds {
 /**
  * Either bounds on the current time, or the reason why there are none:
  *
- * - `local`: some nodes run an older release that does not report its clock, so each leader uses its own
- *   clock.
+ * - `local`: this node does not know the other nodes yet, so it uses its own clock.
  * - `pending`: this node has just started or its clock has jumped, and it is still waiting for clock reports
  *   from the other nodes.
  * - `unknown`: a majority of the hosts cannot be reached.

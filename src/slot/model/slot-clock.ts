@@ -21,8 +21,7 @@
  *
  * Slot time also starts from the majority's time if a newly opened replica becomes leader before any member
  * has reported slot time, for example after all nodes restart. Members do not report their time while no key
- * has an expiry, so in that case an earlier report from a follower may be stale and is ignored. If some nodes
- * run an older release, the leader slews toward its own wall clock and never steps.
+ * has an expiry, so in that case an earlier report from a follower may be stale and is ignored.
  *
  * A leader's clock becomes authoritative for the group once an entry with its stamp is committed. A time that
  * was never shared in this way is discarded when leadership is lost. The leader measures from when it issued

@@ -14,7 +14,6 @@
  * `slot/slot.ts` decides when the leader may propose, `slot/requests/write-throttle.ts` paces the writes under
  * backpressure, and `slot/requests/request-tracker.ts` tracks the proposed writes.
  */
-import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import type { Raft } from '../../raft/raft.js';
 import { STAGE } from '../../runtime/loop-stages.js';
 import type { InternalCommand } from '../model/internal-commands.js';
@@ -250,7 +249,7 @@ export class Proposals<R> implements ClockEntryProposer {
     bodies: readonly RequestBody[],
     receipts?: readonly Receipt[],
   ): ReturnType<Raft['propose']> {
-    const { peers, raft, state } = this.slot;
+    const { raft, state } = this.slot;
     const { isLogged, mergeTarget, initialInterval: interval } = state.ownership;
     // A completed merge empties the source slot, including its range record. That slot owns no keys any more.
     const isRangeUnlogged =
@@ -258,7 +257,7 @@ export class Proposals<R> implements ClockEntryProposer {
       mergeTarget === undefined &&
       interval !== undefined &&
       this.rangeProposedInTerm !== raft.term;
-    if (isRangeUnlogged && peers.featureLevel() >= RANGE_CHECK_LEVEL) {
+    if (isRangeUnlogged) {
       const result = this.appendEntry(timeMs, [internalBatch({ kind: 'initialRange', interval })]);
       if (result.kind !== 'accepted') return result;
       this.rangeProposedInTerm = raft.term;

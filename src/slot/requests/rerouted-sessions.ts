@@ -5,7 +5,6 @@
  * More commands from such a session may be in flight. If the slot ran the ones whose keys it owns, they would
  * overtake the rejected commands, which then could not be retried.
  */
-import { EXPECTED_RANGE_LEVEL } from '../../cluster/features.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import type { KeyOwnership } from '../state/key-ownership.js';
 import { isExpectedRange } from './range-check.js';
@@ -26,17 +25,10 @@ export class ReroutedSessions {
   private readonly halted = new Set<string>();
   private timer: Timer | undefined;
 
-  constructor(
-    private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
-    private readonly peers: { featureLevel(): number },
-  ) {}
+  constructor(private readonly env: Pick<Env, 'after' | 'monotonicMs'>) {}
 
-  /**
-   * Records that one of the session's requests was rejected. Does nothing while the cluster has older nodes,
-   * because they do not always send `expectedRange`, which marks a request as re-sent.
-   */
+  /** Records that one of the session's requests was rejected. */
   add(session: string): void {
-    if (this.peers.featureLevel() < EXPECTED_RANGE_LEVEL) return;
     this.untilMs.set(session, this.env.monotonicMs() + RETENTION_MS);
     this.halted.add(session);
     this.scheduleCleanup();
@@ -46,7 +38,7 @@ export class ReroutedSessions {
    * Returns true if the request must be rejected to keep the session's order, even if its keys are in this slot.
    *
    * A sender re-sends its requests only when none is in flight, so the rejected pipeline ends at the first request
-   * without `followsInFlight`. Older nodes never set that flag. Their requests count as re-sent once they have the
+   * without `followsInFlight`. A request counts as re-sent only if it also has the
    * current `expectedRange`, like a region epoch in TiKV. That alone does not suffice, because a sender can learn of
    * a change before a new leader has applied it.
    *

@@ -4,7 +4,6 @@
  *
  * A logged write must be applied, so writes to keys that are known to be unreadable are kept out of the log.
  */
-import { CORRUPT_REJECTION_LEVEL } from '../../cluster/features.js';
 import { membersOf } from '../../raft/membership.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Env } from '../../runtime/env.js';
@@ -31,7 +30,6 @@ interface ReadingSlot {
   readonly logRetention: { retainsUpTo(index: number): boolean };
   readonly state: SlotState;
   readonly stateMachine: Pick<StateMachine<unknown>, 'keys' | 'isBlind' | 'undeclaredKeys'>;
-  readonly peers: { featureLevel(): number };
   report(event: { readonly kind: 'unreadable'; readonly error: Error }): void;
   fatal(error: unknown): void;
 }
@@ -71,9 +69,7 @@ export class UnreadableData {
   }
 
   get rejection(): RejectionReason {
-    return this.isOnlyCopy && this.slot.peers.featureLevel() >= CORRUPT_REJECTION_LEVEL
-      ? 'corrupt'
-      : 'notLeader';
+    return this.isOnlyCopy ? 'corrupt' : 'notLeader';
   }
 
   /** Handles the failure of any read that the replica can do without. Errors other than corruption are fatal. */

@@ -36,8 +36,6 @@ export class EngineServer implements ThreadCalls {
   private engine!: PackingEngine;
   private readInline!: InlinePolicy;
   private prefetches!: PrefetchServer;
-  /** The host's answer as of its latest call. */
-  private mayCreate = false;
   private sharedRows!: Uint8Array;
   private batch = new Slabs();
   private writesInFlight = 0;
@@ -66,7 +64,6 @@ export class EngineServer implements ThreadCalls {
           channel.notify('onUnreadableRow', { key: toLatin1(key), error: channel.errors.encode(error) }),
         onRepaired: () => channel.notify('onRepaired'),
       },
-      mayCreate: () => this.mayCreate,
       removeFile: (path) => channel.call('removeFile', path),
     });
     this.engine = engine;
@@ -122,10 +119,9 @@ export class EngineServer implements ThreadCalls {
     this.batch.release();
   }
 
-  async write({ options, mayCreate }: Call<'write'>): Promise<EngineStats> {
+  async write(options: Call<'write'>): Promise<EngineStats> {
     const { batch } = this;
     this.batch = new Slabs();
-    this.mayCreate = mayCreate;
     const rows = options.isUnsorted ? sortRows(batch) : new PackedBatch(batch.contents());
     this.writesInFlight++;
     await this.engine.write(rows, options).finally(() => this.writesInFlight--);
@@ -133,8 +129,7 @@ export class EngineServer implements ThreadCalls {
     return this.stats();
   }
 
-  async reclaimSpace({ scope, mayCreate }: Call<'reclaimSpace'>): ReturnType<ThreadCalls['reclaimSpace']> {
-    this.mayCreate = mayCreate;
+  async reclaimSpace(scope: Call<'reclaimSpace'>): ReturnType<ThreadCalls['reclaimSpace']> {
     return { hasMore: (await this.engine.reclaimSpace?.(scope)) ?? false, stats: this.stats() };
   }
 

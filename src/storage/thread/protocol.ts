@@ -32,11 +32,8 @@ export interface ThreadCalls {
   /** The same for a range of the shared memory, which may be reused once a later call has returned. */
   addSharedRows(range: { readonly from: number; readonly to: number }): void;
   discardRows(): void;
-  write(call: { readonly options: WriteOptions; readonly mayCreate: boolean }): Promise<EngineStats>;
-  reclaimSpace(call: {
-    readonly scope: ReclaimScope;
-    readonly mayCreate: boolean;
-  }): Promise<{ readonly hasMore: boolean; readonly stats: EngineStats }>;
+  write(options: WriteOptions): Promise<EngineStats>;
+  reclaimSpace(scope: ReclaimScope): Promise<{ readonly hasMore: boolean; readonly stats: EngineStats }>;
   stats(): EngineStats;
   stopWaiting(): void;
   close(): Promise<void>;

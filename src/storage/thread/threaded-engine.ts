@@ -119,9 +119,7 @@ class ThreadedEngine implements Engine {
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
     const sending = this.sent.then(() => this.sendRows(batch));
-    const written = sending.then(() =>
-      this.channel.call('write', { options, mayCreate: this.deps.mayCreate() }),
-    );
+    const written = sending.then(() => this.channel.call('write', options));
     this.sent = sending.catch(() => this.channel.notify('discardRows'));
     this.writesInFlight++;
     this.lastStats = await written.finally(() => {
@@ -173,10 +171,7 @@ class ThreadedEngine implements Engine {
   }
 
   async reclaimSpace(scope: ReclaimScope): Promise<boolean> {
-    const { hasMore, stats } = await this.channel.call('reclaimSpace', {
-      scope,
-      mayCreate: this.deps.mayCreate(),
-    });
+    const { hasMore, stats } = await this.channel.call('reclaimSpace', scope);
     this.lastStats = stats;
     this.deps.env.memory.tableIndexes.set(stats.indexBytes + this.database.indexBytes);
     return hasMore;

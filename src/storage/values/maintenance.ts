@@ -144,7 +144,7 @@ export class ValueLogMaintenance {
   /** Runs one step of the migration. Returns false if there is nothing to do, or the disk is full. */
   async migrateStep(): Promise<boolean> {
     const { writer } = this;
-    if (writer.progress.migrateFrom === undefined || !writer.isSeparating) return false;
+    if (writer.progress.migrateFrom === undefined) return false;
     // Each attempt appends to the log, which would use up the space that the tree is waiting for.
     if (!(await writer.isSettled())) return false;
     const mustSave = ++this.migrationSteps % MIGRATION_STEPS_PER_SAVE === 0;

@@ -65,11 +65,6 @@ export interface CorruptionListener {
 export interface ValueLogOwner {
   readonly settings: ValueLogSettings;
   readonly listener?: CorruptionListener | undefined;
-  /**
-   * Returns true if blocks may be written. Earlier releases cannot read them, so a node keeps all new values in the
-   * tree while it may still be downgraded.
-   */
-  mayCreate(): boolean;
 }
 
 export interface ValueLogDeps extends ValueLogOwner {

@@ -49,11 +49,6 @@ export class ValueWriter {
     private versionRow: EngineWrite | undefined,
   ) {}
 
-  /** True if large values are written to the log. */
-  get isSeparating(): boolean {
-    return this.versionRow === VALUE_LOG_VERSION_ROW || this.deps.mayCreate();
-  }
-
   /** True if a log file has ever been written. */
   get hasLog(): boolean {
     return this.progress.nextFile > 1;
@@ -68,8 +63,7 @@ export class ValueWriter {
 
   /** Writes a batch. Must be called within `exclusive`. */
   async write(batch: EngineBatch, options: Omit<WriteOptions, 'sync'>): Promise<void> {
-    const logged = this.isSeparating ? await this.appendValues(batch) : undefined;
-    const rows = logged ?? (await this.keepValuesInTree(batch));
+    const rows = (await this.appendValues(batch)) ?? (await this.keepValuesInTree(batch));
     if (options.isInsertOnly)
       for (const head of this.files.heads) this.written.insertedLogBytes += head.appendedBytes;
     await this.writeTree(rows, options);
@@ -83,7 +77,7 @@ export class ValueWriter {
    * called within `exclusive`.
    */
   async tryWrite(batch: readonly EngineWrite[]): Promise<boolean> {
-    const rows = await (this.isSeparating ? this.appendValues(batch) : this.keepValuesInTree(batch));
+    const rows = await this.appendValues(batch);
     if (rows === undefined) return false;
     try {
       await this.writeTree(rows, { whenFull: 'reject' });
@@ -96,7 +90,6 @@ export class ValueWriter {
 
   /** Returns the rows that save `progress`. The format version says which size of values the migration has covered. */
   progressRows(): readonly EngineWrite[] {
-    if (!this.isSeparating) return [progressRow(this.progress)];
     this.versionRow = VALUE_LOG_VERSION_ROW;
     return [VALUE_LOG_VERSION_ROW, progressRow(this.progress)];
   }

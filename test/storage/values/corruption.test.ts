@@ -155,7 +155,7 @@ test('a large log is scrubbed in the background, which reports the rows of a bad
   const unreadable: Buffer[] = [];
   const listener = { onUnreadableRow: (key: Buffer) => void unreadable.push(key), onRepaired: () => {} };
   const start = (): Promise<Engine> =>
-    openEngineStack(tree, { env: realEnv, files, settings: TINY_SETTINGS, mayCreate: () => true, listener });
+    openEngineStack(tree, { env: realEnv, files, settings: TINY_SETTINGS, listener });
   const keyIn = (stateId: number): Buffer => recordKey(stateId, keyHashesOf(keyOf(0)), keyOf(0));
   const put = (stateId: number): EngineWrite[] => [
     { kind: 'put', key: keyIn(stateId), value: randomValue(seededRandom(stateId), 1000) },
@@ -181,11 +181,9 @@ async function corruptRow(disk: ValueLogDisk, key: Buffer): Promise<void> {
 
 test('the migration skips a corrupt row of the tree', async () => {
   const disk = new ValueLogDisk();
-  disk.mayCreate = false;
+  await disk.tree.write(BATCHES.flat(), SYNCED);
   const engine = await disk.open();
-  await engine.write(BATCHES.flat(), SYNCED);
   await corruptRow(disk, keyOf(2));
-  disk.mayCreate = true;
   await reclaim(engine, 'worthwhile');
   await assert.rejects(engine.get(keyOf(2)), CorruptionError);
   await engine.write(deleteRows([2]), SYNCED);

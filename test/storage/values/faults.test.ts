@@ -55,12 +55,11 @@ test('a rejected batch that reappears when the tree is reopened keeps its values
 test('background work does not use up the remaining space while the tree rejects writes', async () => {
   for (const work of ['garbage collection', 'migration']) {
     const disk = new ValueLogDisk();
-    disk.mayCreate = work !== 'migration';
+    const batches = [putRows(rowNumbers(8), seededRandom(1)), deleteRows([3, 5, 7])];
+    if (work === 'migration') for (const batch of batches) await disk.tree.write(batch, SYNCED);
     const engine = await disk.open();
-    await engine.write(putRows(rowNumbers(8), seededRandom(1)), SYNCED);
-    await engine.write(deleteRows([3, 5, 7]), SYNCED);
+    if (work !== 'migration') for (const batch of batches) await engine.write(batch, SYNCED);
     if (work !== 'migration') await findGarbage(engine);
-    disk.mayCreate = true;
     disk.treeFull = 'rejecting';
     await reclaim(engine, 'worthwhile');
     const { logBytes } = disk;

@@ -59,7 +59,6 @@ export class ValueLogDisk {
   memory = new MemoryEngine();
   /** Runs the I/O operations of both the files and the tree. */
   schedule: Schedule = inMicrotask;
-  mayCreate = true;
   readsInline = false;
   /** The keys that the value log has reported as unreadable since it was last repaired. */
   readonly unreadable = new Set<string>();
@@ -87,7 +86,6 @@ export class ValueLogDisk {
       freeBytes: async () => (this.treeFull === undefined ? 1 : 0),
       reopenFreeBytesMin: 1,
     });
-    const mayCreate = (): boolean => this.mayCreate;
     const listener = {
       onUnreadableRow: (key: Buffer) => void this.unreadable.add(String(key)),
       onRepaired: () => this.unreadable.clear(),
@@ -97,7 +95,6 @@ export class ValueLogDisk {
       files,
       settings,
       layout,
-      mayCreate,
       listener,
       readInline: (read) => (this.readsInline ? read() : undefined),
     });

@@ -1,4 +1,5 @@
 /** Tests of disk space reclamation and of the migration to the value log, on LevelDB and the real file system. */
+
 import assert from 'node:assert/strict';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,6 +11,7 @@ import { openLevelEngine } from '../../../src/storage/engine/level-engine.js';
 import { parseLevelStats } from '../../../src/storage/engine/level-stats.js';
 import { nodeFiles } from '../../../src/storage/node-files.js';
 import { VALUE_LOG_SETTINGS } from '../../../src/storage/values/options.js';
+import { ValueFiles } from '../../../src/storage/values/value-files.js';
 import { openValueLogEngine } from '../../../src/storage/values/value-log-engine.js';
 import { temporaryDirectory } from '../../../testkit/directories.js';
 import {
@@ -30,13 +32,12 @@ async function openTree(root: string): Promise<Engine> {
   return openChecksumEngine(await openLevelEngine(join(root, 'engine')));
 }
 
-async function openWithLog(root: string, mayCreate = (): boolean => true): Promise<Engine> {
+async function openWithLog(root: string): Promise<Engine> {
   return openValueLogEngine(await openTree(root), {
     env: immediateEnv,
     files: nodeFiles(root),
     settings: { ...VALUE_LOG_SETTINGS, fileBytes: MIB / 2, sampleBytes: 16 * 1024 },
     layout: TEST_LAYOUT,
-    mayCreate,
   });
 }
 
@@ -82,8 +83,9 @@ test('the migration moves large values out of the tree, and resumes after a rest
 
 test('tables are compressed only until the large values have left them', async (context) => {
   const root = temporaryDirectory(context);
-  let isUpgraded = false;
-  const engine = await openWithLog(root, () => isUpgraded);
+  // The values stay in the tree while the log reports a full disk.
+  const fullLog = context.mock.method(ValueFiles.prototype, 'append', async () => undefined);
+  const engine = await openWithLog(root);
   /** Writes 24 MiB that compress well, and returns by how many MiB the tables have grown. */
   const write = async (suffix: string): Promise<number> => {
     const before = tableBytes(root);
@@ -102,7 +104,7 @@ test('tables are compressed only until the large values have left them', async (
   };
   await write('a');
   assert.ok((await write('b')) < 3);
-  isUpgraded = true;
+  fullLog.mock.restore();
   await reclaim(engine, 'worthwhile');
   // Rows with this suffix stay in the tree.
   assert.ok((await write('!')) > 15);

@@ -13,11 +13,13 @@ import {
   HEAD_BYTES,
   keyOf,
   type Model,
+  putRows,
   randomValue,
   readModel,
   reclaim,
   rowNumbers,
   STOP_MODES,
+  SYNCED,
   TEST_LAYOUT,
   TWO_HEAD_LAYOUT,
   ValueLogDisk,
@@ -69,8 +71,11 @@ class ModelRun {
 
   async run(): Promise<void> {
     const { disk, random } = this;
+    // Values that are already in the tree make the migration run beside the other work.
+    const stored = random.below(2) === 0 ? putRows(rowNumbers(ROWS), random) : [];
+    await disk.tree.write(stored, SYNCED);
+    this.versions[0] = withBatch(new Map(), stored);
     for (let lifetime = 0; lifetime < 3; lifetime++) {
-      disk.mayCreate = lifetime > 0 || random.below(2) === 0;
       this.engine = await disk.open();
       assert.deepEqual(await readModel(this.engine), this.versions.at(-1));
       await disk.assertNoOrphanFiles();

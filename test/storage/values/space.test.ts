@@ -269,21 +269,6 @@ test('a scan reads only the values whose head is not enough', async () => {
   assert.deepEqual(await readAllRows(engine, { ...DATA_ROWS, headsOnly: 'ifEnough' }), heads);
 });
 
-test('below the feature level, the engine stores nothing that an earlier release could not read', async () => {
-  const disk = new ValueLogDisk();
-  disk.mayCreate = false;
-  const engine = await disk.open();
-  const batch = putRows(rowNumbers(20), seededRandom(1), 1000);
-  await engine.write(batch, SYNCED);
-  for (const scope of ['worthwhile', 'deleted', 'all'] as const) await reclaim(engine, scope);
-  assert.equal(disk.files.content.size, 0);
-  const stored = await readAllRows(disk.tree, { from: Buffer.from([0]), to: Buffer.from([0xff]) });
-  assert.deepEqual(
-    stored.map(([key, value]) => ({ kind: 'put', key, value })),
-    batch,
-  );
-});
-
 test('the format version is 5 once a log exists, and a split does not lower it', async () => {
   const disk = new ValueLogDisk(TINY_SETTINGS, ROW_LAYOUT);
   const versionAfterSplit = async (stateId: number): Promise<number | undefined> => {
@@ -296,7 +281,6 @@ test('the format version is 5 once a log exists, and a split does not lower it',
   const engine = await disk.open();
   await engine.write([{ kind: 'put', key, value: Buffer.alloc(100, 1) }], SYNCED);
   assert.equal((await engine.get(VERSION_KEY))?.readUInt32BE(), 5);
-  disk.mayCreate = false;
   assert.equal(await versionAfterSplit(3), 5);
 });
 

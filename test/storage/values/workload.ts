@@ -39,16 +39,16 @@ export class Workload {
   async run(beforeOperation: (number: number, label: string) => void): Promise<void> {
     const { disk, random } = this;
     const { schedule } = disk;
+    // These values are left for the migration.
+    this.engine = disk.tree;
+    await this.write(putRows(rowNumbers(6), random));
     let operations = 0;
     disk.schedule = (label, run) =>
       schedule(label, () => {
         beforeOperation(operations++, label);
         run();
       });
-    disk.mayCreate = false;
     this.engine = await disk.open();
-    await this.write(putRows(rowNumbers(6), random));
-    disk.mayCreate = true;
     await this.write(putRows(rowNumbers(6, 6), random));
     await Promise.all([this.reclaim('worthwhile'), this.changeRows(2)]);
     await this.engine.close();
@@ -71,7 +71,6 @@ export class Workload {
   /** Checks that writes, migration and garbage collection still work, and survive a power failure. */
   async verifyProgress(): Promise<void> {
     const { disk } = this;
-    disk.mayCreate = true;
     await this.changeRows(1);
     await reclaim(this.engine, 'all');
     disk.stop('drop');

@@ -1,6 +1,5 @@
 /** What the leader of a slot offers to the writers and the queries of its indexes. */
 
-import { SEGMENTS_LEVEL } from '../../../cluster/features.js';
 import { Reservation } from '../../../runtime/memory/account.js';
 import { CorruptionError } from '../../../storage/corruption.js';
 import { getNow } from '../../../storage/engine/rows.js';
@@ -120,8 +119,7 @@ export class SlotIndexHost extends SlotPostingReader implements IndexHost {
     if (slot.raft.term !== this.term && slot.state.postings.derived === this.derived)
       slot.state.postings.clear();
     this.checkState();
-    if (!slot.isLeaderUpToDate || slot.splitMerge.blocksWrites || slot.peers.featureLevel() < SEGMENTS_LEVEL)
-      return false;
+    if (!slot.isLeaderUpToDate || slot.splitMerge.blocksWrites) return false;
     if (slot.isDiskFullFor(internalBatch(command)) || !slot.serving.proposals.proposeInternal(command))
       return false;
     slot.wake();

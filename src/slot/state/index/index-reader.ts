@@ -50,7 +50,6 @@ export interface IndexedSlot {
     readonly requestTimeoutMs: number;
     readonly raft: { readonly proposalBytesMax: number };
   };
-  readonly peers: { featureLevel(): number };
   readonly splitMerge: { readonly blocksWrites: boolean };
   readonly serving: { readonly proposals: { proposeInternal(command: InternalCommand): boolean } };
   readonly unreadable: { onReadFailed(error: unknown): void };
