@@ -51,6 +51,7 @@ export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: Maint
   storageMetrics(metric, node);
   engineMetrics(metric, node);
   backpressureMetrics(metric, node);
+  transactionMetrics(metric, node);
   peerMetrics(metric, stats);
   metric('disk_low', '1 if free disk space is low, otherwise 0', () => (node.replicas.diskLow ? 1 : 0));
   addJobMetrics(registry, () => node.runtime.env.jobs);
@@ -137,6 +138,24 @@ function backpressureMetrics(metric: AddMetric, node: Node): void {
     'write_stalls_total',
     'Number of times that a replica stopped applying entries to wait for a checkpoint',
     () => node.checkpointer.writeStalls,
+  );
+}
+
+function transactionMetrics(metric: AddMetric, node: Node): void {
+  metric(
+    'cross_slot_transactions_total',
+    'Number of cross-slot transactions that this node coordinated',
+    () => node.replicas.stats.crossSlotTxns,
+  );
+  metric(
+    'cross_slot_retries_total',
+    'Number of times that cross-slot transactions ran again, because keys had changed or needed further locks',
+    () => node.replicas.stats.crossSlotRetries,
+  );
+  metric(
+    'lock_waits_total',
+    "Number of requests that waited on this node for a cross-slot transaction's locks",
+    () => node.replicas.stats.lockWaits,
   );
 }
 

@@ -59,6 +59,9 @@ export class StatsSection {
       evicted_keys: pool?.keysEvicted ?? 0,
       keyspace_hits: pool?.keysFound ?? 0,
       keyspace_misses: pool?.keysMissed ?? 0,
+      cross_slot_transactions: pool?.crossSlotTxns ?? 0,
+      cross_slot_retries: pool?.crossSlotRetries ?? 0,
+      lock_waits: pool?.lockWaits ?? 0,
       ...this.aclLog.stats,
     };
   }

@@ -118,6 +118,8 @@ const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB
 
 /** Runs two-phase commit for one cross-slot transaction. Each instance is used once, by calling `run`. */
 export class TxnCoordinator {
+  /** How many times the commands have run again. */
+  retries = 0;
   private readonly locks: LockSet;
   private readonly tables: DistTxnTables;
   /**
@@ -162,6 +164,7 @@ export class TxnCoordinator {
   async run(): Promise<Outcome<Reply>> {
     let failure = await this.lockAll();
     for (let attempt = 1; failure === undefined; attempt++) {
+      this.retries = attempt - 1;
       this.holdWritesMs = writeHoldMs(attempt);
       const result = await this.executeCommands().catch(outcomeOfFailure);
       if (this.staleRouteFailure !== undefined) return this.releaseAndReturn(this.staleRouteFailure);

@@ -173,6 +173,7 @@ export class DistTxnManager implements DistTxnDriver {
     const topology = this.deps.node.topology();
     if (!knowsTables(topology, distTxn)) return request.done(NOT_LEADER);
     this.pendingCount++;
+    this.deps.replicas.stats.crossSlotTxns++;
     const complete = once((outcome: Outcome<Reply>) => {
       this.pendingCount--;
       request.done(outcome);
@@ -226,6 +227,7 @@ export class DistTxnManager implements DistTxnDriver {
       coordinatorDeps.memory.release();
       // A merge empties its source slot, so the commands may have missed the slot's scripts and functions.
       if (coordinator.slot.state.ownership.mergeTarget !== undefined) break;
+      if (typeof outcome === 'string') this.deps.replicas.stats.crossSlotRetries++;
       if (outcome === 'changed') continue;
       if (outcome === 'writes') {
         for (const name of fastPathNames) this.readOnlyFastPath.recordWrite(name);
@@ -248,7 +250,7 @@ export class DistTxnManager implements DistTxnDriver {
     const checked = checkSpace(pending, this.deps.node.sizeLimits, this.deps.replicas.diskPressure);
     if (typeof checked === 'string') return pending.complete({ kind: 'rejected', reason: checked });
     pending.distTxn = checked;
-    coordinator.queue.add(pending);
+    if (coordinator.queue.add(pending) === 'waiting') this.deps.replicas.stats.lockWaits++;
   }
 
   private computeLocks(topology: TopologyView, distTxn: DistTxn): LocksByGroup {
@@ -288,6 +290,7 @@ export class DistTxnManager implements DistTxnDriver {
   private async runBatch(coordinator: CoordinatorState, txns: readonly PendingDistTxn[]): Promise<void> {
     const outcome = await this.runAsOneTxn(coordinator, txns);
     if (txns.length > 1 && isBatchFailure(outcome, txns)) {
+      this.deps.replicas.stats.crossSlotRetries++;
       await Promise.all(txns.map((txn) => this.runBatch(coordinator, [txn])));
       return;
     }
@@ -333,6 +336,7 @@ export class DistTxnManager implements DistTxnDriver {
       this.inProgress.add(id);
       txnCoordinator.run().then((outcome) => {
         this.inProgress.delete(id);
+        this.deps.replicas.stats.crossSlotRetries += txnCoordinator.retries;
         coordinatorDeps.memory.release();
         commitTimer?.cancel();
         complete(outcome);

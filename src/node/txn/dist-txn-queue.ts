@@ -32,10 +32,14 @@ export class DistTxnQueue<Item extends QueuedDistTxn> {
     private readonly run: (txns: readonly Item[]) => Promise<void>,
   ) {}
 
-  add(txn: Item): void {
-    if (this.mayStart(txn) && !hasConflict(this.waiting, txn)) return this.start([txn]);
+  add(txn: Item): 'started' | 'waiting' {
+    if (this.mayStart(txn) && !hasConflict(this.waiting, txn)) {
+      this.start([txn]);
+      return 'started';
+    }
     this.queue.push(txn);
     this.waiting.set(txn, flattenLocks(txn.locks));
+    return 'waiting';
   }
 
   private mayStart(txn: Item): boolean {

@@ -54,6 +54,7 @@ interface QueueEntry<R> {
   /** Whether all keys of the slot must be free at the same time. */
   readonly needsAllKeys: boolean;
   readonly wasOvertaken: boolean;
+  hasWaitedForLock: boolean;
   /**
    * Ordinal (sequence number, in order of acquisition) of the newest lock when the request arrived. Undefined
    * until a new leader has applied the entries of earlier terms, because any lock in those entries may belong
@@ -138,7 +139,8 @@ export class LockQueue<R> {
     const newestLock = allowFollowerRead || this.slot.isLeaderUpToDate ? this.locks.newestOrdinal : undefined;
     const needsAllKeys =
       (pending.kind === 'write' && this.coversWholeSlot(body)) || this.hasUncheckedKeys(body);
-    return { pending, lockRequest: lockRequestOf(body), needsAllKeys, wasOvertaken, newestLock };
+    const lockRequest = lockRequestOf(body);
+    return { pending, lockRequest, needsAllKeys, wasOvertaken, hasWaitedForLock: false, newestLock };
   }
 
   private check(entry: QueueEntry<R>): void {
@@ -156,6 +158,11 @@ export class LockQueue<R> {
 
   private startWaiting(entry: QueueEntry<R>): void {
     const { pending, lockRequest } = entry;
+    // Requests also wait here for a new leader to catch up, and are checked again after every release.
+    if (!entry.hasWaitedForLock && !this.locks.hasNoLockHolders) {
+      entry.hasWaitedForLock = true;
+      this.slot.shared.stats.lockWaits++;
+    }
     pending.transitionTo('locked');
     this.size++;
     this.adjustCounts(entry, 1);

@@ -1,4 +1,4 @@
-/** Node-wide counters for the buffer pool and for reads, reported in metrics and INFO. */
+/** Node-wide counters for the buffer pool and for requests, reported in metrics and INFO. */
 export interface PoolStats {
   /** Number of page faults that required a load. */
   faults: number;
@@ -33,6 +33,12 @@ export interface PoolStats {
    * first election and leadership transfers are not counted.
    */
   elections: number;
+  /** Number of cross-slot transactions that this node has accepted as their coordinator. */
+  crossSlotTxns: number;
+  /** Number of times that such a transaction, or a batch of them, had to run its commands again. */
+  crossSlotRetries: number;
+  /** Number of requests and cross-slot transactions that had to wait for the locks of a transaction. */
+  lockWaits: number;
 }
 
 /** The result of one eviction pass. */
@@ -63,6 +69,9 @@ export function emptyPoolStats(): PoolStats {
     fieldsExpired: 0,
     keysEvicted: 0,
     elections: 0,
+    crossSlotTxns: 0,
+    crossSlotRetries: 0,
+    lockWaits: 0,
   };
 }
 
