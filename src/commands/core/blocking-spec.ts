@@ -48,6 +48,8 @@ export interface BlockingSpec {
    * absent, all keys must be in one slot.
    */
   forKeys?(args: Args, keyIndexes: readonly number[]): Args;
+  /** Set if the reply has the elements of all keys, instead of those of the first key that has any. */
+  readonly servesAllKeys?: true;
 }
 
 export interface RelativeArgs {

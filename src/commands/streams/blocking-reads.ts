@@ -79,6 +79,7 @@ export const readBlockingSpec: BlockingSpec = {
   },
   relativeArgs: lastIdArgs,
   forKeys: forKeys('xread'),
+  servesAllKeys: true,
 };
 
 /**
@@ -121,4 +122,5 @@ export const groupReadBlockingSpec: BlockingSpec = {
   // The command always runs, even without new entries, because it registers the consumer with its group.
   isReady: () => true,
   forKeys: forKeys('xreadgroup'),
+  servesAllKeys: true,
 };

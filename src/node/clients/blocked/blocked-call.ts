@@ -4,7 +4,8 @@
  * The command is sent to the leader of its keys like any other. If it finds no data, the leader replies with
  * null and adds the client to a wait queue (slot/blocked/blocked-clients.ts). When data arrives, the leader
  * wakes the call, which sends the command again. Keys in several slots are tried one slot at a time, in
- * argument order, so that only one element is taken.
+ * argument order, so that only one element is taken. A command that needs its keys together, such as XREAD or
+ * BLMOVE, runs as a cross-slot transaction instead, and its parts only wait.
  *
  * Invariants:
  * - At most one request is in flight. If the outcome of a write is unknown, the connection is closed, as if
@@ -265,14 +266,24 @@ export class BlockedCall implements BlockedCallHandle {
     if (outcome.kind !== 'done') return this.end(outcomeToReply(outcome));
     const reply = outcome.replies[0]!;
     const isEmpty = reply.kind === 'null';
-    const isCommandReply = sent === 'command' || this.options.kind === 'read';
+    const isCrossSlot = this.runCrossSlot !== undefined;
+    const isCommandReply = sent === 'command' || (this.options.kind === 'read' && !isCrossSlot);
     part.wasTried = true;
     if (!isEmpty && isCommandReply) return this.end(reply);
+    if (isCrossSlot && sent === 'command') this.onAllKeysEmpty();
     if (!isEmpty) part.next = 'command';
     else if (leader === undefined) part.next ??= 'probe';
     part.leaderNodeId = leader?.nodeId ?? part.leaderNodeId;
     if (this.isFinished) this.leaveWaitQueue(part);
     else this.runSteps();
+  }
+
+  /** A transaction has tried every key, so the parts that were due only need to join their wait queues. */
+  private onAllKeysEmpty(): void {
+    for (const part of this.parts) {
+      part.wasTried = true;
+      part.next &&= 'probe';
+    }
   }
 
   private handleMoved(outcome: RouteOutcome): void {

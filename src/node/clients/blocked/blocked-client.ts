@@ -172,10 +172,11 @@ export class BlockedClient {
     const table = context.currentTable;
     if (table === undefined) return { parts: [] };
     const parts = splitBySlot(request, table);
-    if (parts !== undefined) return { parts };
+    if (parts !== undefined && (parts.length === 1 || !request.spec.blocking!.servesAllKeys))
+      return { parts };
     const runCrossSlot = (): Promise<RouteOutcome> =>
       sendDistTxn(deps, queue, [{ table, request }], scriptUser);
-    return { parts: firstKeyPart(request, table), runCrossSlot };
+    return { parts: parts ?? firstKeyPart(request, table), runCrossSlot };
   }
 
   private createCallDeps(request: Request): BlockedCallDeps {
