@@ -64,9 +64,9 @@ const OUTPUT_LENGTH_MAX = 65_536;
 
 /**
  * Most tests have no load balancer to notify before a shutdown, and a busy machine must not split their
- * slots.
+ * slots. Leaders on different nodes exercise more of the code than leaders on one.
  */
-const TEST_SETTINGS = { TALUS_DRAIN_NOTICE_MS: '0', TALUS_SPLIT_BUSY: '0' };
+const TEST_SETTINGS = { TALUS_DRAIN_NOTICE_MS: '0', TALUS_SPLIT_BUSY: '0', TALUS_SPREAD_LEADERS: 'true' };
 
 export class TalusCluster {
   /** The most recent output of all processes since the launcher was last started. */

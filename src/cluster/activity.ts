@@ -39,6 +39,8 @@ export interface ErrorActivity {
 export interface SlotActivity {
   readonly groupId: number;
   readonly commands: number;
+  /** How many of the commands locked or read keys for a cross-slot transaction. */
+  readonly crossSlotCommands?: number;
   /**
    * Candidate split keys, reported for a slot that keeps its node busy. Absent in reports from older
    * versions.

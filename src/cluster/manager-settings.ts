@@ -98,7 +98,15 @@ function leaderSettings() {
     balanceLeaders: z
       .boolean()
       .default(true)
-      .describe('Keep slot leaders evenly distributed across the nodes.'),
+      .describe(
+        "Move leaders automatically: each table's slots to one home node, and the tables evenly across the nodes.",
+      ),
+    spreadLeaders: z
+      .boolean()
+      .default(false)
+      .describe(
+        "Spread every table's leaders across the nodes. Otherwise a table is spread only while it would saturate its home node with requests that rarely span slots.",
+      ),
     preferredLeader: z
       .string()
       .min(1)

@@ -1,8 +1,7 @@
 /**
  * The leader balancing algorithm. It decides which Raft groups should transfer their leadership, and to which
  * nodes, so that every node leads about the same number of groups, both per table and overall.
- * `pm/leader-balancer.ts` uses it for running groups, and `pm/replica-placement.ts` uses it to choose the
- * first leaders of a new table. It performs no I/O.
+ * `pm/home-nodes.ts` calls it with one entry for all the slots that are led together. It performs no I/O.
  *
  * Leadership can only move to a node that has a replica, so relieving an overloaded node may take a chain of
  * transfers: A hands one group to B, and B hands another group to C. This is modeled as a graph whose
@@ -22,25 +21,6 @@ export interface GroupLeadership {
    * The nodes that may lead the group: the current leader, and the nodes whose replicas could take over now.
    */
   readonly targetNodeIds: readonly number[];
-}
-
-/**
- * Like `balanceLeaders`, but first assigns to the preferred nodes every group that they can lead. Only the
- * remaining groups are balanced.
- */
-export function placeLeaders(
-  groups: readonly GroupLeadership[],
-  isPreferred: (nodeId: number) => boolean,
-  movesMax = Number.POSITIVE_INFINITY,
-): ReadonlyMap<number, number> {
-  const moves = new Map<number, number>();
-  const remaining: GroupLeadership[] = [];
-  for (const group of groups) {
-    const preferred = group.targetNodeIds.find(isPreferred);
-    if (preferred === undefined) remaining.push(group);
-    else if (!isPreferred(group.leaderNodeId) && moves.size < movesMax) moves.set(group.groupId, preferred);
-  }
-  return new Map([...moves, ...balanceLeaders(remaining, movesMax - moves.size)]);
 }
 
 /**

@@ -1,9 +1,6 @@
 /**
  * The leader balancer of the placement manager (PM). It decides when to transfer Raft leadership between
- * nodes, and limits the rate of transfers. `pm/leader-balance-plan.ts` chooses the transfers that equalize
- * leader counts. Once the counts are equal, `pm/leader-swap.ts` balances by load. If the operator configured
- * a preferred node, that node receives every leadership it can take, and other nodes lead those groups only
- * while it is down.
+ * nodes, and limits the rate of transfers. `pm/home-nodes.ts` chooses the transfers.
  *
  * An election or a restarted node must never trigger a storm of transfers, so these rules apply:
  * - A leader moves only if its group has the desired members, it has led for `STABLE_AFTER_MS`, and the
@@ -15,15 +12,15 @@
  */
 
 import { splittingOrMergingGroups } from '../cluster/changing-groups.js';
-import { matchesDesiredMembers } from '../cluster/group-members.js';
+import { desiredNodeIds, matchesDesiredMembers } from '../cluster/group-members.js';
 import { userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, ReplicaReport, TransferOrder } from '../cluster/topology.js';
 import type { Env } from '../runtime/env.js';
 import { reportedMismatches } from './consistency/mismatches.js';
-import { placeLeaders } from './leader-balance-plan.js';
-import { type LoadedLeadership, planLeaderSwap } from './leader-swap.js';
+import { planLeaders, type SlotLeadership } from './home-nodes.js';
 import type { State } from './model.js';
 import type { LeaderView, NodeRegistry } from './nodes/registry.js';
+import { TableSpreading } from './table-spreading.js';
 
 const STABLE_AFTER_MS = 10_000;
 /** A requested transfer is assumed to have succeeded for this long. */
@@ -45,7 +42,17 @@ const TRANSFERS_PER_ROUND_FRACTION = 0.01;
 const LAG_ENTRIES_MAX = 1000;
 const UNAPPLIED_ENTRIES_MAX = 64;
 
+export interface LeaderSettings {
+  /** The name of the node that should lead every group that it can. */
+  readonly preferredLeader?: string | undefined;
+  /** Spreads the leaders of every table, whatever its load. */
+  readonly spreadLeaders?: boolean;
+  /** `busy` is the share of an event loop at which a slot is split, and its table spread. */
+  readonly autoSplitLimits?: { readonly busy?: number };
+}
+
 export class LeaderBalancer {
+  private readonly spreading: TableSpreading;
   private nextPlanMs = Number.NEGATIVE_INFINITY;
   private readonly cooldownUntilMs = new Map<number, number>();
   private readonly pending = new Map<number, { readonly toNodeId: number; readonly untilMs: number }>();
@@ -53,11 +60,10 @@ export class LeaderBalancer {
   constructor(
     private readonly env: Env,
     private readonly nodeRegistry: NodeRegistry,
-    /**
-     * The name of the node that should lead every group it can. If undefined, leaders are distributed evenly.
-     */
-    private readonly preferredLeader?: string,
-  ) {}
+    private readonly settings: LeaderSettings,
+  ) {
+    this.spreading = new TableSpreading(env, nodeRegistry, settings.autoSplitLimits?.busy || undefined);
+  }
 
   /** Excludes the group from balancing for a while, because an operator has just chosen its leader. */
   startCooldown(groupId: number): void {
@@ -80,12 +86,13 @@ export class LeaderBalancer {
         changing.has(groupId) || mismatches.get(groupId)?.hasMajority === false;
       return table.groups.flatMap((group) => this.leadership(table.tableId, group, isPinned(group)));
     });
-    const preferred = preferredNodeIds(state, this.preferredLeader);
-    const isPreferred = (nodeId: number): boolean => preferred.has(nodeId);
-    const ordersMax = Math.max(TRANSFERS_PER_ROUND, Math.floor(groups.length * TRANSFERS_PER_ROUND_FRACTION));
-    const placed = placeLeaders(groups, isPreferred, ordersMax);
-    const isBalanced = placed.size === 0 && this.pending.size === 0 && preferred.size === 0;
-    const moves = isBalanced ? planLeaderSwap(groups) : [...placed].slice(0, ordersMax);
+    const preferred = preferredNodeIds(state, this.settings.preferredLeader);
+    const moves = planLeaders(groups, {
+      isSpread: (slots) => this.settings.spreadLeaders || this.spreading.isSpread(slots),
+      isPreferred: (nodeId) => preferred.has(nodeId),
+      maySwap: this.pending.size === 0 && preferred.size === 0,
+      movesMax: Math.max(TRANSFERS_PER_ROUND, Math.floor(groups.length * TRANSFERS_PER_ROUND_FRACTION)),
+    });
     const orders = [...moves].map(([groupId, toNodeId]): TransferOrder => ({ groupId, toNodeId }));
     if (orders.length === 0) this.nextPlanMs = nowMs + groups.length * IDLE_DELAY_MS_PER_SLOT;
     for (const { groupId, toNodeId } of orders) {
@@ -99,7 +106,7 @@ export class LeaderBalancer {
    * Describes the group for the balancing algorithm, or returns an empty list if it has no leader. A group
    * that must keep its leader is still counted, with that leader as its only target.
    */
-  private leadership(tableId: number, group: GroupInfo, isPinned: boolean): readonly LoadedLeadership[] {
+  private leadership(tableId: number, group: GroupInfo, isPinned: boolean): readonly SlotLeadership[] {
     const leader = this.nodeRegistry.leaderOf(group.groupId);
     if (leader === undefined) return [];
     const { groupId } = group;
@@ -107,7 +114,10 @@ export class LeaderBalancer {
     const mayMove = !isPinned && this.isStable(group, leader);
     const others = mayMove ? this.eligibleFollowers(group, leader) : [];
     const load = this.nodeRegistry.sustainedLoadOf(groupId);
-    return [{ groupId, tableId, leaderNodeId, targetNodeIds: [leaderNodeId, ...others], load }];
+    const targetNodeIds = [leaderNodeId, ...others];
+    const members = desiredNodeIds(group).filter((nodeId) => this.nodeRegistry.isAlive(nodeId));
+    const memberNodeIds = [...new Set([...targetNodeIds, ...members])];
+    return [{ groupId, tableId, leaderNodeId, targetNodeIds, memberNodeIds, load }];
   }
 
   private isStable(group: GroupInfo, leader: LeaderView): boolean {

@@ -1,6 +1,6 @@
 /**
  * Load-based leader balancing. When all nodes lead the same number of slots but one node has much more load,
- * this picks two slots whose leaders should trade places. `pm/leader-balancer.ts` calls it.
+ * this picks two slots whose leaders should trade places. `pm/home-nodes.ts` calls it.
  *
  * A swap does not change any node's leader count, so it never conflicts with `pm/leader-balance-plan.ts`.
  * Because a swap briefly interrupts both slots, it is proposed only if it significantly relieves the busiest

@@ -87,6 +87,7 @@ export interface ManagerOptions extends PasswordHashing {
   readonly bootstrapNodes: number;
   readonly defaultTable: TableDefaults;
   readonly balanceLeaders: boolean;
+  readonly spreadLeaders?: boolean;
   /**
    * When a node has been down for this long, its replicas are rebuilt on other nodes. If absent or 0, only an
    * operator can replace a node.
@@ -151,7 +152,7 @@ export class Manager {
     const { store, env } = options;
     this.nodeRegistry = new NodeRegistry(env);
     this.scanSchedule = new ScanSchedule(this.nodeRegistry);
-    this.balancer = new LeaderBalancer(env, this.nodeRegistry, options.preferredLeader);
+    this.balancer = new LeaderBalancer(env, this.nodeRegistry, options);
     this.catalog = new Catalog({
       store,
       env,
@@ -447,6 +448,7 @@ export class Manager {
       isAlive: (nodeId) => nodeRegistry.isAlive(nodeId),
       leaderOf: (groupId) => nodeRegistry.leaderOf(groupId),
       preferred,
+      spreadsLeaders: this.options.spreadLeaders === true,
     };
   }
 

@@ -20,7 +20,7 @@
 import { desiredNodeIds } from '../cluster/group-members.js';
 import type { GroupInfo } from '../cluster/topology.js';
 import { invariant } from '../util/assert.js';
-import { balanceLeaders, type GroupLeadership } from './leader-balance-plan.js';
+import { planLeaders, type SlotLeadership } from './home-nodes.js';
 
 /** A placeholder for the id of the new table, which has not been assigned yet. */
 const NEW_TABLE_ID = -1;
@@ -47,7 +47,9 @@ export interface PlacementRequest {
    * The leaders of other tables. New leaders are balanced against them, so that no leader has to move right
    * after the table is created.
    */
-  readonly existingLeaders?: readonly GroupLeadership[];
+  readonly existingLeaders?: readonly SlotLeadership[];
+  /** Whether the slots get different leaders even if one node could lead them all. */
+  readonly spreadsLeaders?: boolean;
 }
 
 export interface Candidate extends PlacementNode {
@@ -77,7 +79,7 @@ export function planPlacement(request: PlacementRequest): readonly (readonly num
   const candidates = toCandidates(request.nodes);
   const sets: (readonly number[])[] = [];
   for (let slot = 0; slot < request.slots; slot++) sets.push(pickReplicaSet(candidates, request.replicas));
-  return inCampaignOrder(sets, request.existingLeaders ?? []);
+  return inCampaignOrder(sets, request);
 }
 
 /**
@@ -154,19 +156,19 @@ function setsSharedWith(candidate: Candidate, members: readonly Candidate[]): nu
 }
 
 /**
- * Puts each set in campaign order. The first members will become the leaders, and are balanced by
- * `pm/leader-balance-plan.ts`. Each later rank goes to the node that has had that rank least often.
+ * Puts each set in campaign order. The first members will become the leaders, and are chosen by
+ * `pm/home-nodes.ts`. Each later rank goes to the node that has had that rank least often.
  */
 function inCampaignOrder(
   sets: readonly (readonly number[])[],
-  existingLeaders: readonly GroupLeadership[],
+  { existingLeaders = [], spreadsLeaders = false }: PlacementRequest,
 ): readonly (readonly number[])[] {
   const placeholderGroupId = (slot: number): number => -1 - slot;
   const newGroups = sets.map((set, slot) => ({
     ...{ groupId: placeholderGroupId(slot), tableId: NEW_TABLE_ID },
-    ...{ leaderNodeId: set[slot % set.length]!, targetNodeIds: set },
+    ...{ leaderNodeId: set[slot % set.length]!, targetNodeIds: set, memberNodeIds: set, load: 0 },
   }));
-  const firstLeaders = balanceLeaders([...existingLeaders, ...newGroups]);
+  const firstLeaders = planLeaders([...existingLeaders, ...newGroups], { isSpread: () => spreadsLeaders });
   const rankCounts = new Map<string, number>();
   const timesAt = (rank: number, nodeId: number): number => rankCounts.get(`${rank} ${nodeId}`) ?? 0;
   return sets.map((set, slot) => {

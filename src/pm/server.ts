@@ -188,6 +188,7 @@ function createManagerAndLeadership(
       ...(config.defaultTablePassword === undefined ? {} : { password: config.defaultTablePassword }),
     },
     balanceLeaders: config.balanceLeaders,
+    spreadLeaders: config.spreadLeaders,
     replaceAfterMs: config.replaceAfterSeconds * 1000,
     autoSplitLimits: toAutoSplitLimits(config),
     unavailableReason: () => refs.leadership?.unavailableReason,

@@ -19,7 +19,7 @@ import {
 import { invariant } from '../util/assert.js';
 import { plural } from '../util/plural.js';
 import { PmError } from './errors.js';
-import type { GroupLeadership } from './leader-balance-plan.js';
+import type { SlotLeadership } from './home-nodes.js';
 import {
   acceptsReplicas,
   allGroups,
@@ -67,6 +67,7 @@ const REPLICAS_DEFAULT = 3;
  * nodes are preferred as leaders.
  */
 export interface PlacementView {
+  readonly spreadsLeaders: boolean;
   isAlive(nodeId: number): boolean;
   leaderOf(groupId: number): { readonly nodeId: number } | undefined;
   readonly preferred: ReadonlySet<number>;
@@ -131,6 +132,7 @@ export function planTableOnNodes(
     slots: table.slots,
     replicas: table.replicas,
     existingLeaders: currentLeaderships(state, view),
+    spreadsLeaders: view.spreadsLeaders,
   });
   // `birthNodeIds` lists a group's initial voters. The first one campaigns first, so put preferred nodes
   // first and nodes that are down last.
@@ -153,13 +155,22 @@ export function planTableOnNodes(
  * Returns the current leaders, each as its group's only candidate, so that no existing leader moves because
  * of a new table.
  */
-function currentLeaderships(state: State, view: PlacementView): readonly GroupLeadership[] {
+function currentLeaderships(state: State, view: PlacementView): readonly SlotLeadership[] {
   return state.tables.flatMap(({ tableId, groups }) =>
     groups.flatMap(({ groupId }) => {
       const leaderNodeId = view.leaderOf(groupId)?.nodeId;
       return leaderNodeId === undefined
         ? []
-        : [{ groupId, tableId, leaderNodeId, targetNodeIds: [leaderNodeId] }];
+        : [
+            {
+              groupId,
+              tableId,
+              leaderNodeId,
+              targetNodeIds: [leaderNodeId],
+              memberNodeIds: [leaderNodeId],
+              load: 0,
+            },
+          ];
     }),
   );
 }

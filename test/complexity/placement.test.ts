@@ -1,7 +1,7 @@
 /** Complexity tests of PM with many slots, tables and nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { placeLeaders } from '../../src/pm/leader-balance-plan.js';
+import { planLeaders } from '../../src/pm/home-nodes.js';
 import { planPlacement } from '../../src/pm/replica-placement.js';
 import { planResize } from '../../src/pm/replicas/resize.js';
 import { clusterView } from '../../src/pm/services/views.js';
@@ -92,8 +92,10 @@ const PLANS: readonly Scenario<undefined>[] = [
         tableId: groupId % 7,
         leaderNodeId: 1,
         targetNodeIds,
+        memberNodeIds: targetNodeIds,
+        load: 0,
       }));
-      placeLeaders(groups, () => false, 32);
+      for (const isSpread of [true, false]) planLeaders(groups, { isSpread: () => isSpread, movesMax: 32 });
     },
   },
 ];

@@ -21,7 +21,7 @@ class ActivityHarness {
     cachedMonotonicMs: () => this.nowMs,
   });
   readonly slowCalls = new SlowLog({ slowlogLogSlowerThan: 0, slowlogMaxLen: 128 }, () => this.nowMs);
-  readonly runCounts = new Map([[7, { runs: 0 }]]);
+  readonly runCounts = new Map([[7, { runs: 0, crossSlotRuns: 0 }]]);
   isLeader = true;
   isSampling = false;
   setSampling = (isSampling: boolean): void => {
@@ -65,13 +65,14 @@ test('each report contains only the activity since the previous one', () => {
   harness.call('get', 100);
   harness.call('get', 100, error('ERR no'));
   harness.runCounts.get(7)!.runs += 2;
+  harness.runCounts.get(7)!.crossSlotRuns += 1;
   const first = harness.take();
   assert.deepEqual(
     first.commands.map(({ name, calls, failed }) => [name, calls, failed]),
     [['get', 2, 1]],
   );
   assert.deepEqual(first.errors, [{ code: 'ERR', count: 1 }]);
-  assert.deepEqual(first.slots, [{ groupId: 7, commands: 2, cuts: [] }]);
+  assert.deepEqual(first.slots, [{ groupId: 7, commands: 2, crossSlotCommands: 1, cuts: [] }]);
   assert.equal(first.process!.cpuMs, 500);
   const second = harness.take();
   assert.deepEqual([second.commands, second.errors, second.slots], [[], [], []]);
@@ -85,7 +86,7 @@ test('commands applied as a follower are not reported, even after the replica be
   assert.deepEqual(harness.take().slots, []);
   harness.isLeader = true;
   harness.runCounts.get(7)!.runs += 1;
-  assert.deepEqual(harness.take().slots, [{ groupId: 7, commands: 1, cuts: [] }]);
+  assert.deepEqual(harness.take().slots, [{ groupId: 7, commands: 1, crossSlotCommands: 0, cuts: [] }]);
 });
 
 test('slow commands are reported once, with long argument lists truncated', () => {

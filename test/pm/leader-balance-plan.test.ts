@@ -5,7 +5,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { balanceLeaders, type GroupLeadership, placeLeaders } from '../../src/pm/leader-balance-plan.js';
+import { planLeaders } from '../../src/pm/home-nodes.js';
+import { balanceLeaders, type GroupLeadership } from '../../src/pm/leader-balance-plan.js';
+
+function placeLeaders(
+  groups: readonly GroupLeadership[],
+  isPreferred: (nodeId: number) => boolean,
+  movesMax = Infinity,
+) {
+  const slots = groups.map((group) => ({ ...group, memberNodeIds: group.targetNodeIds, load: 0 }));
+  return planLeaders(slots, { isSpread: () => true, isPreferred, movesMax });
+}
 
 function leadersAfter(
   groups: readonly GroupLeadership[],

@@ -48,6 +48,7 @@ export class PmHarness {
   readonly metadata = new SimMetadata(this.clock.env(1).env);
   /** Applies to PMs that are started afterwards. */
   replaceAfterMs = 0;
+  spreadLeaders = true;
   autoSplitLimits: AutoSplitLimits | undefined;
   private seeds = 2;
 
@@ -77,6 +78,7 @@ export class PmHarness {
       bootstrapNodes,
       defaultTable: { slots: 16, replicas: 3, ...(password && { password }) },
       balanceLeaders: true,
+      spreadLeaders: this.spreadLeaders,
       replaceAfterMs: this.replaceAfterMs,
       ...(this.autoSplitLimits && { autoSplitLimits: this.autoSplitLimits }),
       preferredLeader,

@@ -40,7 +40,7 @@ test('on equal nodes, replica counts and initial leader counts differ by at most
   await fc.assert(
     fc.property(fc.integer({ min: 7, max: 15 }), slots, replicas, (nodeCount, slotCount, replicaCount) => {
       const nodes = nodesOf([...Array(nodeCount).keys()].map((n) => `h${n}`));
-      const sets = planPlacement({ nodes, slots: slotCount, replicas: replicaCount });
+      const sets = planPlacement({ nodes, slots: slotCount, replicas: replicaCount, spreadsLeaders: true });
       assert.ok(spread(countBy(sets.flat()), nodes) <= 1, 'replicas');
       assert.ok(spread(countBy(sets.map((set) => set[0]!)), nodes) <= 1, 'initial leaders');
     }),
@@ -119,8 +119,17 @@ test('the initial leaders of a new table are the nodes that lead the fewest othe
   const nodes = nodesOf(['a', 'b', 'c']);
   const leaders = [1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 3, 3, 3, 3, 3];
   const existingLeaders = leaders.map((nodeId, groupId) => ({
-    ...{ groupId, tableId: 0, leaderNodeId: nodeId, targetNodeIds: [nodeId] },
+    ...{
+      groupId,
+      tableId: 0,
+      leaderNodeId: nodeId,
+      targetNodeIds: [nodeId],
+      memberNodeIds: [nodeId],
+      load: 0,
+    },
   }));
-  const firsts = planPlacement({ nodes, slots: 4, replicas: 3, existingLeaders }).map((set) => set[0]!);
+  const firsts = planPlacement({ nodes, slots: 4, replicas: 3, existingLeaders, spreadsLeaders: true }).map(
+    (set) => set[0]!,
+  );
   assert.ok(spread(countBy([...leaders, ...firsts]), nodes) <= 1);
 });

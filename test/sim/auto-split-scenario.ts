@@ -51,6 +51,7 @@ const SCENARIO: Scenario = {
   ...FAULT_FREE_SCENARIO,
   slots: 1,
   balanceLeaders: true,
+  spreadLeaders: false,
   autoSplit: { bytes: 0, ops: 0, busy: 0.5, slots: 100, commandMs: COMMAND_MS },
   runDurationUs: 60 * MINUTE_US,
   bursts: [{ fromUs: 0, toUs: 60 * MINUTE_US, commandsUpTo: 1 }],

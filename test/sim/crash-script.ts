@@ -182,6 +182,7 @@ export const FAULT_FREE_SCENARIO: Scenario = {
   slots: 2,
   replicas: 3,
   balanceLeaders: false,
+  spreadLeaders: true,
   asyncTable: undefined,
   queues: undefined,
   distTxns: undefined,

@@ -39,6 +39,7 @@ export interface Scenario {
   readonly isCarried?: boolean;
   readonly replicas: number;
   readonly balanceLeaders: boolean;
+  readonly spreadLeaders: boolean;
   /**
    * Enables automatic splits and merges. `commandMs` is the leader time per command that nodes report to PM.
    */
@@ -145,6 +146,7 @@ export function generateScenario(seed: number, form: Form = 'long'): Scenario {
     slots: pick(random, [1, 2, 4]),
     replicas: machines >= 5 ? pick(random, [3, 5]) : 3,
     balanceLeaders: random.below(2) === 0,
+    spreadLeaders: seededRandom(seed, 0x4073e).below(2) === 0,
     node,
     network: networkSettings(random),
     disk: {

@@ -121,8 +121,8 @@ export class SimCluster {
       counted: (what) => this.counted(what),
       effect: (owner) => this.machines[Math.floor(owner.ownerId / 1000) - 1]!.effect('network send'),
     });
-    const { by, slots, replicas, balanceLeaders, machines, autoSplit } = scenario;
-    const placement = { nodes: machines, by, slots, replicas, balanceLeaders, autoSplit };
+    const { by, slots, replicas, balanceLeaders, spreadLeaders, machines, autoSplit } = scenario;
+    const placement = { nodes: machines, by, slots, replicas, balanceLeaders, spreadLeaders, autoSplit };
     this.placement = scenario.isCarried
       ? new BuiltInPlacement(this.scheduler, seed, placement, this.logOf('pm'), {
           kill: (machine) => this.stopMachine(machine, 'kill'),

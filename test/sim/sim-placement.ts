@@ -51,6 +51,7 @@ export interface PlacementSettings {
   readonly slots: number;
   readonly replicas: number;
   readonly balanceLeaders: boolean;
+  readonly spreadLeaders: boolean;
   /** Enables automatic splits and merges. */
   readonly autoSplit?: AutoSplitLimits | undefined;
   /** Runs PM inside the nodes (`built-in-placement.ts`). */
@@ -136,6 +137,7 @@ export class SimPlacement {
       bootstrapNodes: this.settings.nodes,
       defaultTable: { slots, replicas, ...(by && { by }) },
       balanceLeaders: this.settings.balanceLeaders,
+      spreadLeaders: this.settings.spreadLeaders,
       ...(this.settings.autoSplit && { autoSplitLimits: this.settings.autoSplit }),
       ...more,
     });

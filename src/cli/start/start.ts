@@ -59,9 +59,7 @@ export const startSchema = z.object({
     .string()
     .min(1)
     .optional()
-    .describe(
-      'preferred leader for all slots, for example node-1 (default: leaders are spread across the nodes)',
-    ),
+    .describe('preferred leader for all slots, for example node-1 (default: chosen automatically)'),
   hosts: z
     .int()
     .min(1)

@@ -21,7 +21,7 @@ import type {
 import type { HotKeysView, SlowCalls } from '../../commands/server/node-admin.js';
 import type { Env } from '../../runtime/env.js';
 import type { Node } from '../node.js';
-import type { CommandCosts } from '../stats/command-costs.js';
+import type { CommandCosts, RunCount } from '../stats/command-costs.js';
 import { CommandDeltaReader } from '../stats/command-deltas.js';
 import type { CommandStats } from '../stats/command-stats.js';
 import { summarizeJobs } from '../stats/job-stats.js';
@@ -67,7 +67,7 @@ const HOT_SLOT_SHARE = 0.25;
 export class ActivityReader {
   private readonly commandDeltas: CommandDeltaReader;
   private readonly storageActivity = new StorageActivityReader();
-  private readonly reportedRuns = new Map<number, number>();
+  private readonly reportedRuns = new Map<number, RunCount>();
   private reportedAtMs: number;
   private reportedCpuMs: number;
   private reportedBusyMs: number;
@@ -115,16 +115,17 @@ export class ActivityReader {
     const { runCounts } = this.deps.view.costs;
     const replicas = this.deps.node()?.replicas;
     const activities: SlotActivity[] = [];
-    for (const [groupId, { runs }] of runCounts) {
+    for (const [groupId, { runs, crossSlotRuns }] of runCounts) {
       const slot = replicas?.get(groupId);
       if (slot === undefined && replicas !== undefined) {
         runCounts.delete(groupId);
         this.reportedRuns.delete(groupId);
         continue;
       }
-      const commands = runs - (this.reportedRuns.get(groupId) ?? 0);
-      this.reportedRuns.set(groupId, runs);
-      if (commands > 0 && slot?.isLeader) activities.push({ groupId, commands });
+      const reported = this.reportedRuns.getOrInsertComputed(groupId, () => ({ runs: 0, crossSlotRuns: 0 }));
+      const [commands, crossSlotCommands] = [runs - reported.runs, crossSlotRuns - reported.crossSlotRuns];
+      [reported.runs, reported.crossSlotRuns] = [runs, crossSlotRuns];
+      if (commands > 0 && slot?.isLeader) activities.push({ groupId, commands, crossSlotCommands });
     }
     if (!isBusy) return activities;
     const totalCommands = activities.reduce((sum, { commands }) => sum + commands, 0);

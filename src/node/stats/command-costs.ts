@@ -55,6 +55,8 @@ const CROSS_SLOT_SCOPE: CostScope = { tableId: undefined, isLeader: () => true }
 /** Counts the commands that a replica has run, whether as leader or as follower. */
 export interface RunCount {
   runs: number;
+  /** The runs that locked or read keys for a cross-slot transaction. */
+  crossSlotRuns: number;
   /** Samples the keys that the commands accessed together. */
   readonly sampler?: LoadSplitSampler;
 }
@@ -107,7 +109,7 @@ export class CommandCosts {
         return this.onScriptCall(spec, argv, scope.tableId ?? 0);
       },
     };
-    const count: RunCount = { runs: 0, sampler };
+    const count: RunCount = { runs: 0, crossSlotRuns: 0, sampler };
     if (scope.groupId !== undefined) this.runCounts.set(scope.groupId, count);
     const runMeasured = <Result>(
       isSampled: boolean,
@@ -121,6 +123,7 @@ export class CommandCosts {
     };
     const runInternalCommand = (command: InternalCommand, run: () => Reply): Reply => {
       count.runs++;
+      if (command.kind === 'lock' || command.kind === 'readKeys') count.crossSlotRuns++;
       if (!this.isSampling || !scope.isLeader() || !sampler.beginCommand()) return run();
       return runSampled(sampler, () => keysOfInternalCommand(command), run);
     };

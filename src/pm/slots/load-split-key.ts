@@ -14,7 +14,7 @@ import { toLatin1 } from '../../util/bytes.js';
 /** Fewer samples than this are inconclusive. */
 const SAMPLES_MIN = 50;
 /** The largest fraction of sampled requests that may need both halves. */
-const CROSSING_FRACTION_MAX = 0.05;
+export const CROSSING_FRACTION_MAX = 0.05;
 /** The smallest fraction of sampled requests that each half must receive. */
 const SIDE_FRACTION_MIN = 0.2;
 

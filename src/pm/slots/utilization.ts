@@ -14,6 +14,8 @@ import { SlotLoads, SustainedLoads } from '../nodes/slot-loads.js';
 
 const WINDOW_MS = 10_000;
 const WINDOW_COUNT = 3;
+/** A sustained load is known after this long. The first window is incomplete, and the latest is still open. */
+export const MEASURED_AFTER_MS = (WINDOW_COUNT + 2) * WINDOW_MS;
 /** A node can take half of a hot slot only if its event loop utilization is at most this fraction. */
 const HEADROOM_UTILIZATION_MAX = 0.6;
 /** A node can take half of a hot slot only if its machine has at least this many idle CPU cores. */
@@ -36,6 +38,8 @@ export class UtilizationTracker {
    */
   private readonly sustainedWork = new SustainedLoads(WINDOW_MS, WINDOW_COUNT);
   private readonly averageWork = new SlotLoads();
+  private readonly commands = new SustainedLoads(WINDOW_MS, WINDOW_COUNT);
+  private readonly crossSlotCommands = new SustainedLoads(WINDOW_MS, WINDOW_COUNT);
   /**
    * The next three trackers hold each node's event loop busy time, event loop idle time and idle CPU time, in
    * milliseconds per second. They are keyed by node id, which is passed in the `groupId` field.
@@ -54,6 +58,10 @@ export class UtilizationTracker {
     }));
     this.sustainedWork.record(nowMs, { slots: work });
     this.averageWork.record(nowMs, { slots: work });
+    this.commands.record(nowMs, { slots });
+    this.crossSlotCommands.record(nowMs, {
+      slots: slots.map(({ groupId, crossSlotCommands = 0 }) => ({ groupId, commands: crossSlotCommands })),
+    });
     const nodeSample = (commands: number) => ({ slots: [{ groupId: nodeId, commands }] });
     this.loopBusy.record(nowMs, nodeSample(process.loopBusyMs));
     this.loopIdle.record(nowMs, nodeSample(Math.max(0, spanMs - process.loopBusyMs)));
@@ -67,6 +75,24 @@ export class UtilizationTracker {
   /** Returns the lowest fraction of its leader's event loop that the slot used during the last 30 seconds. */
   sustainedSlotUtilization(groupId: number, nowMs: number): number {
     return this.sustainedWork.rate(groupId, nowMs) / 1000;
+  }
+
+  /**
+   * Returns the share of one event loop that the slots used together during the last 30 seconds, and the
+   * fraction of their commands that were steps of cross-slot transactions.
+   */
+  sustainedLoadOf(
+    groupIds: readonly number[],
+    nowMs: number,
+  ): { readonly utilization: number; readonly crossingFraction: number } {
+    const sum = (loads: SustainedLoads): number =>
+      groupIds.reduce((total, groupId) => total + loads.rate(groupId, nowMs), 0);
+    const commands = sum(this.commands);
+    if (commands === 0) return { utilization: 0, crossingFraction: 0 };
+    return {
+      utilization: sum(this.sustainedWork) / 1000,
+      crossingFraction: sum(this.crossSlotCommands) / commands,
+    };
   }
 
   /** Returns the fraction of its leader's event loop that the slot used, averaged over several minutes. */

@@ -77,7 +77,13 @@ export class ModelCluster {
   constructor(seed: number) {
     this.rng = seededRandom(seed, 0xd15c5);
     this.scheduler = new Scheduler(seededRandom(seed, 1));
-    const settings = { nodes: 3, by: undefined, slots: 1 + this.rng.below(3), balanceLeaders: false };
+    const settings = {
+      nodes: 3,
+      by: undefined,
+      slots: 1 + this.rng.below(3),
+      balanceLeaders: false,
+      spreadLeaders: true,
+    };
     const replicas = this.rng.below(4) === 0 ? 5 : 3;
     this.placement = new SimPlacement(this.scheduler, seed, { ...settings, replicas }, silentLog);
   }

@@ -79,7 +79,15 @@ export class LargeCluster implements ClientDeps {
       effect: () => false,
     });
     const autoSplit = toAutoSplitLimits(pmConfigSchema.parse({}));
-    const settings = { nodes, slots, by: undefined, replicas: REPLICAS, balanceLeaders: true, autoSplit };
+    const settings = {
+      nodes,
+      slots,
+      by: undefined,
+      replicas: REPLICAS,
+      balanceLeaders: true,
+      spreadLeaders: true,
+      autoSplit,
+    };
     this.placement = new SimPlacement(this.scheduler, SEED, settings, this.logOf('pm'));
     this.placement.onMessage = (nodeId, to, bytes) => this.traffic.placement(nodeId, to, bytes);
     this.placement.metadata.onWrite = (bytes) => {

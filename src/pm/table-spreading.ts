@@ -1,0 +1,69 @@
+/**
+ * Decides which tables have their leaders spread over the nodes instead of on one home node
+ * (`pm/home-nodes.ts`). Spreading lets a table use several event loops, but makes every request that spans
+ * slots cross the network. It therefore pays only for a table that saturates its home with requests that rarely
+ * span slots.
+ */
+import type { Env } from '../runtime/env.js';
+import { maxOf } from '../util/lists.js';
+import { countLeaders, type SlotLeadership } from './home-nodes.js';
+import type { NodeRegistry } from './nodes/registry.js';
+import { CROSSING_FRACTION_MAX } from './slots/load-split-key.js';
+import { MEASURED_AFTER_MS } from './slots/utilization.js';
+
+/** The share of an event loop at which a table saturates its home, unless `split-busy` sets another. */
+const BUSY_UTILIZATION = 0.75;
+/** A table stays spread for this long after it was last busy, so that bursts do not move leaders back and forth. */
+const SPREAD_FOR_MS = 600_000;
+/** A table counts as spread already if no node leads more than this share of its slots. */
+const SPREAD_SHARE_MAX = 2 / 3;
+
+export class TableSpreading {
+  /** When each table was last busy, oldest first. */
+  private readonly busyAtMs = new Map<number, number>();
+
+  constructor(
+    private readonly env: Pick<Env, 'monotonicMs'>,
+    private readonly nodes: Pick<NodeRegistry, 'utilization' | 'leaderOf'>,
+    private readonly busyUtilization = BUSY_UTILIZATION,
+  ) {}
+
+  /** `slots` are those of one table. Called in every round of balancing. */
+  isSpread(slots: readonly SlotLeadership[]): boolean {
+    const nowMs = this.env.monotonicMs();
+    const { tableId } = slots[0]!;
+    this.forgetIdleTables(nowMs);
+    const groupIds = slots.map(({ groupId }) => groupId);
+    const { utilization, crossingFraction } = this.nodes.utilization.sustainedLoadOf(groupIds, nowMs);
+    if (crossingFraction > CROSSING_FRACTION_MAX) {
+      this.busyAtMs.delete(tableId);
+      return false;
+    }
+    const areLeadersApart = maxOf(countLeaders(slots).values()) <= slots.length * SPREAD_SHARE_MAX;
+    const isBusy = areLeadersApart
+      ? utilization >= this.busyUtilization / 2
+      : utilization >= this.busyUtilization && this.hasSpareNode(slots, nowMs);
+    if (isBusy) {
+      this.busyAtMs.delete(tableId);
+      this.busyAtMs.set(tableId, nowMs);
+    }
+    // A busy table with one slot is remembered too, so that its halves get different leaders once it has split.
+    if (this.busyAtMs.has(tableId)) return slots.length > 1;
+    // A new PM leader has no measurements yet, and must not gather a table that its predecessor has spread.
+    return (
+      areLeadersApart && groupIds.every((id) => nowMs - this.nodes.leaderOf(id)!.sinceMs < MEASURED_AFTER_MS)
+    );
+  }
+
+  private hasSpareNode(slots: readonly SlotLeadership[], nowMs: number): boolean {
+    const members = new Set(slots.flatMap(({ memberNodeIds }) => memberNodeIds));
+    return members.values().some((nodeId) => this.nodes.utilization.hasHeadroom(nodeId, nowMs));
+  }
+
+  private forgetIdleTables(nowMs: number): void {
+    for (const [tableId, atMs] of this.busyAtMs) {
+      if (atMs + SPREAD_FOR_MS > nowMs) return;
+      this.busyAtMs.delete(tableId);
+    }
+  }
+}
