@@ -1,6 +1,5 @@
 /**
- * An explicit-state model of exactly-once forwarding (docs/internals/failover.md), and a breadth-first
- * checker for it.
+ * An explicit-state model of exactly-once forwarding (docs/internals/failover.md).
  *
  * Raft is reduced to its guarantees. Each term's leader has a log, a deposed leader keeps appending to its
  * own, and a new leader starts from any prefix of any earlier log that contains the committed entries. One
@@ -8,6 +7,7 @@
  * the leader of any term. A forwarded write arrives at most once, but arbitrarily late, and any reply may be
  * lost.
  */
+import { explore, type Step as ModelStep, type Result } from './explore.js';
 
 /** Each flaw removes one rule from the protocol. */
 export const FLAWS = [
@@ -52,48 +52,22 @@ interface State {
   losses: number;
 }
 
-type Step = readonly [label: string, change: (state: State) => void];
-
-export interface Result {
-  readonly states: number;
-  /** The final states of attempts that were reached, which shows that the model is not vacuous. */
-  readonly outcomes: ReadonlySet<string>;
-  /** A shortest sequence of steps that violates an invariant, followed by the violation. */
-  readonly counterexample: readonly string[] | undefined;
-}
+type Step = ModelStep<State>;
 
 export function check(bounds: Bounds, flaw?: Flaw): Result {
-  const initial = JSON.stringify({
-    leaders: [{ log: [[1, 0]], fence: 0, fenceIndex: 0 }],
-    committed: [[1, 0]],
-    attempts: [],
-    replica: { start: 0, applied: 1, retained: [], evictedUpTo: 0 },
-    losses: 0,
-  } satisfies State);
-  // A map iterates in insertion order, so it also serves as the queue.
-  const origins = new Map<string, readonly [previous: string, label: string] | undefined>([
-    [initial, undefined],
-  ]);
-  const outcomes = new Set<string>();
-  for (const key of origins.keys()) {
-    const state: State = JSON.parse(key);
-    for (const attempt of state.attempts) outcomes.add(attempt.state);
-    const violation = findViolation(state);
-    if (violation !== undefined) {
-      const counterexample = [violation];
-      for (let origin = origins.get(key); origin !== undefined; origin = origins.get(origin[0]))
-        counterexample.unshift(origin[1]);
-      return { states: origins.size, outcomes, counterexample };
-    }
-    for (const steps of [senderSteps, raftSteps, replicaSteps])
-      for (const [label, change] of steps(state, bounds, flaw)) {
-        const next: State = JSON.parse(key);
-        change(next);
-        const nextKey = JSON.stringify(next);
-        if (!origins.has(nextKey)) origins.set(nextKey, [key, label]);
-      }
-  }
-  return { states: origins.size, outcomes, counterexample: undefined };
+  return explore<State>({
+    initial: {
+      leaders: [{ log: [[1, 0]], fence: 0, fenceIndex: 0 }],
+      committed: [[1, 0]],
+      attempts: [],
+      replica: { start: 0, applied: 1, retained: [], evictedUpTo: 0 },
+      losses: 0,
+    },
+    steps: (state) =>
+      [senderSteps, raftSteps, replicaSteps].flatMap((steps) => [...steps(state, bounds, flaw)]),
+    findViolation,
+    outcomesOf: ({ attempts }) => attempts.map(({ state }) => state),
+  });
 }
 
 function findViolation({ attempts, committed, losses }: State): string | undefined {
