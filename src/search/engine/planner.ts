@@ -154,7 +154,9 @@ class Planner {
 
   private union(all: readonly DocIterator[]): DocIterator {
     const children = all.filter(({ cost }) => cost > 0);
-    if (children.length < 2) return children[0] ?? new AllIterator(0);
+    // Some scorers treat an intersection differently, so the terms of a segment must not turn a union into one.
+    const isKept = all.length > 1 && children[0] instanceof IntersectionIterator;
+    if (children.length < 2 && !isKept) return children[0] ?? new AllIterator(0);
     return new UnionIterator(this.task, children, this.scorer?.takesBestScore === true);
   }
 
