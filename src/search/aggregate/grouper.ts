@@ -6,7 +6,7 @@ import { compareNaturally } from '../storage/sorting.js';
 import type { Budget } from './budget.js';
 import type { Accumulator, RowOrigin } from './reducers.js';
 import type { GroupStep } from './request.js';
-import { identityOf, isList, type Row, sizeOf, type Value } from './values.js';
+import { compareValues, identityOf, isList, type Row, sizeOf, type Value } from './values.js';
 
 const GROUP_BYTES = 200;
 const ACCUMULATOR_BYTES = 100;
@@ -81,9 +81,7 @@ export class Grouper {
       step: { properties, reducers },
     } = this;
     const rows: Row[] = [];
-    for (const { values, accumulators } of await budget.sort([...this.groups.values()], (a, b) =>
-      compareNaturally(a.firstKey, b.firstKey),
-    )) {
+    for (const { values, accumulators } of await budget.sort([...this.groups.values()], compareGroups)) {
       const row: Row = new Map(properties.map((name, at) => [name, values[at]!]));
       for (const [at, [alias]] of reducers.entries())
         row.set(alias, budget.keep(await accumulators[at]!.result()));
@@ -124,6 +122,12 @@ export class Grouper {
     }
     return group;
   }
+}
+
+/** One document can be the first of several groups, which then arrive in an order that depends on the slots. */
+function compareGroups(a: Group, b: Group): number {
+  const hasSameDocument = a.firstKey === b.firstKey && a.firstKey !== '';
+  return hasSameDocument ? compareValues(a.values, b.values) : compareNaturally(a.firstKey, b.firstKey);
 }
 
 function* combinationsOf(values: readonly Value[]): Iterable<readonly Value[]> {

@@ -73,6 +73,8 @@ class Moments implements Accumulator {
   max = Number.NEGATIVE_INFINITY;
   /** The sum of the squared differences from the mean, updated as by Chan, Golub and LeVeque. */
   squares = 0;
+  /** The rounding errors of `sum`, as in Neumaier's summation. Adding them cancels the effect of the order of the rows. */
+  error = 0;
 
   constructor(
     private readonly name: string,
@@ -85,11 +87,13 @@ class Moments implements Accumulator {
   }
 
   state(): readonly Value[] {
-    return [this.count, this.sum, this.min, this.max, this.squares];
+    return [this.count, this.sum, this.min, this.max, this.squares, this.error];
   }
 
   merge(state: readonly Value[]): void {
-    const [count, sum, min, max, squares] = state as readonly number[];
+    // Nodes of feature level 8 send no error.
+    const [count, sum, min, max, squares, error = 0] = state as readonly number[];
+    this.error += error;
     if (count! > 0) this.include(count!, sum!, min!, max!, squares!);
   }
 
@@ -101,7 +105,10 @@ class Moments implements Accumulator {
     const shift = this.count === 0 ? 0 : sum / count - this.sum / this.count;
     this.squares += squares + (shift * shift * count * this.count) / (count + this.count);
     this.count += count;
-    this.sum += sum;
+    const total = this.sum + sum;
+    if (Number.isFinite(total))
+      this.error += Math.abs(this.sum) >= Math.abs(sum) ? this.sum - total + sum : sum - total + this.sum;
+    this.sum = total;
     this.min = Math.min(this.min, min);
     this.max = Math.max(this.max, max);
   }
@@ -249,8 +256,8 @@ class FirstValue implements Accumulator {
 }
 
 const SUMMARIES = new Map<string, (moments: Moments) => number>([
-  ['SUM', ({ sum }) => sum],
-  ['AVG', ({ sum, count }) => sum / count],
+  ['SUM', ({ sum, error }) => sum + error],
+  ['AVG', ({ sum, error, count }) => (sum + error) / count],
   ['MIN', ({ min }) => min],
   ['MAX', ({ max }) => max],
   ['STDDEV', ({ squares, count }) => (count < 2 ? 0 : Math.sqrt(squares / (count - 1)))],

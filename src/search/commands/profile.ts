@@ -16,6 +16,7 @@ import type { Coordinator } from '../coordinator.js';
 import type { IndexDefinition } from '../index/definition.js';
 import { parseQuery } from '../query/parser.js';
 import { childrenOf, type Pattern, type Query, type QueryNode } from '../query/syntax.js';
+import { compareNaturally } from '../storage/sorting.js';
 import { namedMap } from './info.js';
 import type { QueryOptions } from './query-options.js';
 import { unsupported } from './schema.js';
@@ -149,11 +150,11 @@ class ClauseProfiler {
     if (this.isLimited)
       details.push([CHILDREN, latin1(`The number of iterators in the union is ${counts.size}`)]);
     else
-      await budget.forEach(counts, ([term, count]) =>
+      await budget.forEach(await budget.sort([...counts.keys()], compareNaturally), (term) =>
         children.push(
           clauseReply('TEXT', [
             ['Term', latin1(term)],
-            ['Size', integer(count)],
+            ['Size', integer(counts.get(term)!)],
           ]),
         ),
       );
