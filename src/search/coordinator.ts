@@ -6,11 +6,13 @@
  * coordinator reads the first slot's catalog again, completes the copying, and retries.
  */
 
+import { TABLE_STATISTICS_LEVEL } from '../cluster/features.js';
 import { type Args, CommandError } from '../commands/core/command-spec.js';
 import type { Reply } from '../resp/reply.js';
 import { type Env, pause } from '../runtime/env.js';
 import { Reservation } from '../runtime/memory/account.js';
 import { maxOf, pushAll, sumOf } from '../util/lists.js';
+import { Budget } from './aggregate/budget.js';
 import { quote } from './arguments.js';
 import type { QueryOptions, QuerySettings } from './commands/query-options.js';
 import type { ConcurrencyLimiter } from './concurrency-limiter.js';
@@ -32,13 +34,16 @@ import {
   type SlotInfo,
   type SlotQuery,
   type SlotRead,
+  type TableStatistics,
+  type TermsResult,
   TIMEOUT_MESSAGE,
 } from './messages.js';
 import { findDeepPage } from './paging.js';
 import { HIT_BYTES } from './query/loading.js';
 import { byKnnDistance, hitOrder } from './query/ordering.js';
 import { parseQuery } from './query/parser.js';
-import type { Query } from './query/syntax.js';
+import type { Pattern, Query } from './query/syntax.js';
+import { scoredPatterns, sumStatistics } from './statistics.js';
 import { sortInSteps } from './storage/sorting.js';
 import { timeSlices } from './storage/task.js';
 
@@ -53,6 +58,15 @@ const DEEP_OFFSET = 256;
 /** Sends a message to one slot. A failure is an error reply. */
 type Ask = (message: Buffer) => Promise<Reply>;
 type RequestPlan = (index: IndexDefinition) => (slot: number, slotCount: number) => ReadRequest;
+/** Returns the patterns of the terms whose statistics a request needs. */
+type StatisticsPlan = (index: IndexDefinition) => readonly Pattern[];
+
+interface SlotResults<Result> {
+  readonly index: IndexDefinition;
+  readonly results: readonly Result[];
+  /** Set if the results were scored with the statistics of several slots. */
+  readonly statistics: TableStatistics | undefined;
+}
 
 /** What a node keeps for a table between commands. */
 export interface TableState {
@@ -67,6 +81,7 @@ export interface SearchTable {
   readonly tableId: number;
   readonly env: Env;
   readonly user: string;
+  readonly featureLevel: number;
   /** Talks to the table's first slot or to all of them, and starts over if they are split or merged in the meantime. */
   exchange<Result>(
     kind: 'search' | 'index',
@@ -207,20 +222,17 @@ export class Coordinator {
         timeoutMs: this.remainingMs,
       },
     });
-    const first = await this.readSlots<QueryResult>(name, (definition) => {
+    const planFirst: RequestPlan = (definition) => {
       request = plan(definition);
       query = parseQuery(definition, request);
-      const sortName = request.sortBy?.name;
-      if (
-        sortName !== undefined &&
-        !query.distanceNames.includes(sortName) &&
-        findField(definition, sortName) === undefined
-      )
-        throw new CommandError(`Property \`${quote(sortName)}\` not loaded nor in schema`);
+      requireSortProperty(definition, request, query);
       return (_slot, slotCount) =>
         toRead(isDeep() ? (slotCount === 1 ? {} : { offset: 0, limit: 0 }) : { offset: 0 });
-    });
-    const { index } = first;
+    };
+    const first = await this.readSlots<QueryResult>(name, planFirst, (definition) =>
+      dependsOnScores(request, query) ? scoredPatterns(definition, query, request.scorer) : [],
+    );
+    const { index, statistics } = first;
     const [page, order, slices] = [
       { offset: request.offset ?? 0, limit: request.limit },
       hitOrder(index, request.sortBy, query.distanceNames),
@@ -244,9 +256,11 @@ export class Coordinator {
         async (windowOf, loadsDocuments) => {
           this.memory.release();
           const content = loadsDocuments ? {} : { loadsAll: false, load: [] };
-          return (
-            await this.readSlots<QueryResult>(name, () => (slot) => toRead({ ...windowOf(slot), ...content }))
-          ).results;
+          const readWindow = (slot: number): ReadRequest => ({
+            ...toRead({ ...windowOf(slot), ...content }),
+            statistics,
+          });
+          return (await this.readSlots<QueryResult>(name, () => readWindow)).results;
         },
       ));
     const divisor = request.scorer === 'BM25STD.NORM' && maxOf(results.map(({ scoreMax = 0 }) => scoreMax));
@@ -258,18 +272,24 @@ export class Coordinator {
   async list<Item>(
     name: string,
     plan: (index: IndexDefinition) => ListRequest,
+    patternsOf?: StatisticsPlan,
   ): Promise<readonly ListResult<Item>[] | undefined> {
-    const { results } = await this.readSlots<ListResult<Item> | null>(name, (index) => {
-      const request = { ...plan(index), timeoutMs: this.remainingMs };
-      return () => request;
-    });
+    const { results } = await this.readSlots<ListResult<Item> | null>(
+      name,
+      (index) => {
+        const request = plan(index);
+        return () => ({ ...request, timeoutMs: this.remainingMs });
+      },
+      patternsOf,
+    );
     return results.includes(null) ? undefined : (results as readonly ListResult<Item>[]);
   }
 
   private async readSlots<Result>(
     name: string,
     plan: RequestPlan,
-  ): Promise<{ readonly index: IndexDefinition; readonly results: readonly Result[] }> {
+    patternsOf?: StatisticsPlan,
+  ): Promise<SlotResults<Result>> {
     let cached = this.state.catalog;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++, cached = undefined) {
       const catalog = cached ?? (await this.readCatalog());
@@ -283,20 +303,51 @@ export class Coordinator {
         if (cached !== undefined && error instanceof CommandError) continue;
         throw error;
       }
-      const answers = await this.table.exchange('search', 'all', (ask, slot, slotCount) =>
-        this.readSlot<Result>(ask, {
-          ...requestFor(slot, slotCount),
-          indexId: index.id,
-          signature: signatureOf(catalog),
-        }),
-      );
+      const patterns = this.table.featureLevel >= TABLE_STATISTICS_LEVEL ? patternsOf?.(index) : undefined;
+      const target = { indexId: index.id, signature: signatureOf(catalog) };
+      const { answers, statistics } = await this.readWithStatistics<Result>(target, requestFor, patterns);
       const staleVersions = answers.flatMap((answer) =>
         'staleVersion' in answer ? [answer.staleVersion] : [],
       );
-      if (staleVersions.length === 0) return { index, results: answers.map(resultOf) };
+      if (staleVersions.length === 0) return { index, results: answers.map(resultOf), statistics };
       if (cached === undefined) await this.repair(catalog, maxOf(staleVersions));
     }
     throw new CommandError('TRYAGAIN the indexes are being changed');
+  }
+
+  /** If there are patterns and several slots, a first round sums the statistics with which the second one scores. */
+  private async readWithStatistics<Result>(
+    target: Pick<SlotRead, 'indexId' | 'signature'>,
+    requestFor: ReturnType<RequestPlan>,
+    pattern: readonly Pattern[] = [],
+  ): Promise<{
+    readonly answers: readonly SlotAnswer<Result>[];
+    readonly statistics?: TableStatistics | undefined;
+  }> {
+    const read = <Value>(request: typeof requestFor): Promise<readonly SlotAnswer<Value>[]> =>
+      this.table.exchange('search', 'all', (ask, slot, slotCount) =>
+        this.readSlot<Value>(ask, { ...request(slot, slotCount), ...target }),
+      );
+    // The number of slots is known only within an exchange, because a split or merge restarts it.
+    const needsStatistics = (slotCount: number): boolean => slotCount > 1 && pattern.length > 0;
+    const first = await read<unknown>((slot, slotCount) =>
+      needsStatistics(slotCount)
+        ? { kind: 'terms', field: 'text', pattern, isCounted: true, timeoutMs: this.remainingMs }
+        : requestFor(slot, slotCount),
+    );
+    if (!needsStatistics(first.length) || first.some((answer) => 'staleVersion' in answer))
+      return { answers: first as readonly SlotAnswer<Result>[] };
+    const results = first.map(resultOf);
+    const statistics = results.includes(null)
+      ? undefined
+      : await sumStatistics(
+          results as TermsResult[],
+          new Budget(this.table.env, this.remainingMs, this.memory),
+        );
+    return {
+      answers: await read((slot, slotCount) => ({ ...requestFor(slot, slotCount), statistics })),
+      statistics,
+    };
   }
 
   /** Repeats the request until the slot has sent all parts of its result. */
@@ -304,8 +355,10 @@ export class Coordinator {
     const { env } = this.table;
     const newId = (): number => env.random.u32() * 2 ** 20 + env.random.below(2 ** 20);
     for (let [id, hits] = [newId(), [] as unknown[]]; ;) {
+      // The statistics can be large, and a slot that has sent hits has no more use for them.
+      const statistics = hits.length === 0 ? read.statistics : undefined;
       const reply = requireMessage(
-        await this.inTime(ask(encodeMessage({ ...read, call: { id, received: hits.length } }))),
+        await this.inTime(ask(encodeMessage({ ...read, statistics, call: { id, received: hits.length } }))),
       );
       const answer = fromReply<SlotAnswer<Partial<ListResult<unknown>> | null>>(reply);
       if ('isLost' in answer) [id, hits] = [newId(), []];
@@ -353,6 +406,20 @@ export class Coordinator {
       fromReply<Value>(requireMessage(await this.inTime(ask(bytes)))),
     );
   }
+}
+
+function requireSortProperty(index: IndexDefinition, { sortBy }: SlotQuery, { distanceNames }: Query): void {
+  if (
+    sortBy !== undefined &&
+    !distanceNames.includes(sortBy.name) &&
+    findField(index, sortBy.name) === undefined
+  )
+    throw new CommandError(`Property \`${quote(sortBy.name)}\` not loaded nor in schema`);
+}
+
+/** Scores neither select nor order the hits of a KNN query. */
+function dependsOnScores({ isScored, showsScores, limit }: SlotQuery, { knn }: Query): boolean {
+  return isScored && limit > 0 && (knn === undefined || showsScores === true);
 }
 
 function requireMessage(reply: Reply): Reply & { readonly kind: 'latin1' | 'bulk' } {

@@ -53,11 +53,11 @@ export type SlotRead = ReadRequest & {
   readonly call?: Call;
 };
 
-export type ReadRequest = { readonly timeoutMs?: number } & (
-  | { readonly kind: 'info' }
-  | { readonly kind: 'query'; readonly query: SlotQuery }
-  | ListRequest
-);
+export type ReadRequest = {
+  readonly timeoutMs?: number;
+  /** Without them, the slot scores with its own. */
+  readonly statistics?: TableStatistics | undefined;
+} & ({ readonly kind: 'info' } | { readonly kind: 'query'; readonly query: SlotQuery } | ListRequest);
 
 /** The result is a `ListResult`, or null if the slot still answers from postings. */
 export type ListRequest =
@@ -66,11 +66,26 @@ export type ListRequest =
   | {
       readonly kind: 'terms';
       readonly field: number | 'text';
-      readonly pattern: Pattern;
+      /** A list needs `TABLE_STATISTICS_LEVEL`. */
+      readonly pattern: Pattern | readonly Pattern[];
       readonly isCounted: boolean;
     };
 
 export type TermCount = readonly [term: string, documents: number];
+
+/** The result of a `terms` request. `total` is the number of documents in the slot. */
+export interface TermsResult extends ListResult<TermCount> {
+  /** Their total length. Nodes of feature level 8 do not send it. */
+  readonly words?: number;
+}
+
+/** The sums over all slots with which a query is scored. */
+export interface TableStatistics {
+  readonly documents: number;
+  readonly words: number;
+  /** Omits the terms that only one document has, which are most of those in a large expansion. */
+  readonly terms: readonly TermCount[];
+}
 
 /** Identifies a read across its requests (`search/running-reads.ts`). */
 export interface Call {
@@ -135,6 +150,8 @@ export interface SlotQuery extends QueryText {
   readonly limit: number;
   /** Whether hits are scored. If so, and there is no `sortBy`, they are ordered by score. */
   readonly isScored: boolean;
+  /** Whether the client sees the scores. */
+  readonly showsScores?: boolean;
   /** Whether each hit includes the entire document. */
   readonly loadsAll: boolean;
   /** The hash fields or JSONPaths whose values each hit includes. */

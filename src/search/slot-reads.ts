@@ -17,14 +17,7 @@ import { listTerms } from './engine/terms.js';
 import { signatureOf } from './index/catalog.js';
 import type { IndexDefinition } from './index/definition.js';
 import { readPostings } from './legacy/reads.js';
-import {
-  DEFAULT_TIMEOUT_MS,
-  type ListResult,
-  type SlotInfo,
-  type SlotRead,
-  type TermCount,
-  toReply,
-} from './messages.js';
+import { DEFAULT_TIMEOUT_MS, type SlotInfo, type SlotRead, type TermsResult, toReply } from './messages.js';
 import { parseQuery } from './query/parser.js';
 import { RunningReads, type Search } from './running-reads.js';
 import { readIndexRecord, readManifest, usesPostings } from './state/records.js';
@@ -44,7 +37,12 @@ export async function answerRead(reader: TaskReader, message: SlotRead): Promise
     const timeoutMs =
       message.kind === 'query' ? message.query.timeoutMs : (message.timeoutMs ?? DEFAULT_TIMEOUT_MS);
     const search: Search = (memory, pause) =>
-      readSegments({ writer, memory, pause, nowMs }, index, message, timeoutMs);
+      readSegments(
+        { writer, memory, pause, nowMs, tableStatistics: message.statistics },
+        index,
+        message,
+        timeoutMs,
+      );
     return latin1(
       await RunningReads.of(host).answer(message.call, timeoutMs, search, message.kind !== 'info'),
     );
@@ -80,14 +78,11 @@ function readSegments(
       );
     }
     case 'terms':
-      return withSnapshot(
-        execution,
-        undefined,
-        async (snapshot): Promise<ListResult<TermCount>> => ({
-          total: (await snapshot.statistics()).documents,
-          hits: [...(await listTerms(snapshot, message.field, message.pattern, message.isCounted))],
-        }),
-      );
+      return withSnapshot(execution, undefined, async (snapshot): Promise<TermsResult> => {
+        const { documents, words } = await snapshot.statistics();
+        const terms = await listTerms(snapshot, message.field, [message.pattern].flat(), message.isCounted);
+        return { total: documents, words, hits: [...terms] };
+      });
     case 'query': {
       const query = parseQuery(index, message.query);
       return withSnapshot(execution, projectionOf(index, message.query, query), (snapshot) =>

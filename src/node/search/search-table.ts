@@ -58,6 +58,7 @@ export async function openSearchTable(client: SearchClient): Promise<SearchTable
     tableId,
     env,
     user,
+    featureLevel: client.topology().featureLevel,
     exchange,
     execute,
     unlinkIndexed: (indexId, key) => unlinkIndexed(client, indexId, key),

@@ -67,6 +67,7 @@ export class AggregatePlan {
       offset: page?.count ? page.offset : 0,
       limit: page === undefined ? Number.POSITIVE_INFINITY : page.count && page.offset + page.count,
       isScored: request.addsScores,
+      showsScores: request.addsScores,
       loadsAll: request.loadsAll,
       load: this.properties
         .filter(({ source }) => source !== KEY)

@@ -5,6 +5,9 @@ import { sumOf } from '../../util/lists.js';
 import type { Coordinator, MergedResult } from '../coordinator.js';
 import type { IndexDefinition } from '../index/definition.js';
 import type { ListResult, SlotQuery } from '../messages.js';
+import { parseQuery } from '../query/parser.js';
+import type { Pattern } from '../query/syntax.js';
+import { scoredPatterns } from '../statistics.js';
 import { compareNaturally } from '../storage/sorting.js';
 import type { Budget } from './budget.js';
 import { Grouper } from './grouper.js';
@@ -57,8 +60,10 @@ export async function readSource(
   budget: Budget,
 ): Promise<Source> {
   let plan = new AggregatePlan(request, coordinator.requireIndex(await coordinator.readCatalog(), name));
+  const patternsOf = (index: IndexDefinition): readonly Pattern[] =>
+    request.addsScores ? scoredPatterns(index, parseQuery(index, request.query), request.query.scorer) : [];
   const results = plan.runsInSlots
-    ? await coordinator.list(name, () => ({ kind: 'aggregate', args }))
+    ? await coordinator.list(name, () => ({ kind: 'aggregate', args }), patternsOf)
     : undefined;
   if (results !== undefined) return mergeResults(plan, results, budget);
   const { index, hits, total } = await fetchDocuments(coordinator, name, (definition) => {

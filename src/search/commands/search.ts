@@ -144,6 +144,7 @@ export function planQuery(
     offset: count === 0 ? 0 : offset,
     limit: count === 0 ? 0 : offset + count,
     isScored,
+    showsScores: flags.has('WITHSCORES'),
     loadsAll: hasContent && returned === undefined,
     load: flags.has('WITHPAYLOADS') ? load.concat(index.rules?.payloadField ?? []) : load,
   };

@@ -12,6 +12,7 @@ import type { TermCount } from '../messages.js';
 import { parseQuery } from '../query/parser.js';
 import { TermMatcher } from '../query/patterns.js';
 import { childrenOf, type Pattern, type QueryNode } from '../query/syntax.js';
+import { sumTermCounts } from '../statistics.js';
 import { compareNaturally } from '../storage/sorting.js';
 import { namedMap } from './info.js';
 import { DIALECT_MAX, defaultQueryOptions, type QueryOptions } from './query-options.js';
@@ -116,8 +117,5 @@ export async function countTerms(
   }));
   if (results === undefined)
     throw new CommandError('ERR the command is not available until the index is rebuilt');
-  const counts = new Map<string, number>();
-  for (const { hits } of results)
-    await budget.forEach(hits, ([term, count]) => counts.set(term, count + (counts.get(term) ?? 0)));
-  return { counts, documents: sumOf(results, ({ total }) => total) };
+  return { counts: await sumTermCounts(results, budget), documents: sumOf(results, ({ total }) => total) };
 }

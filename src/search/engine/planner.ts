@@ -40,6 +40,7 @@ import { countDocuments, type FoundTerm, findTerms } from './terms.js';
 
 /** Checking a candidate's value in a column costs about as much as this many entries of a range. */
 const ENTRIES_PER_CHECK = 8;
+const TERM_COUNT_BYTES = 120;
 const UNSCORED: WordScorer = () => 0;
 
 /** One iterator for each segment. */
@@ -62,7 +63,11 @@ export async function planMatches(
 ): Promise<readonly Matches[]> {
   const { task, index, segments } = snapshot;
   const scorer: Scorer | undefined = scorerName && SCORERS[scorerName];
-  const planner = new Planner(snapshot, scorer);
+  const tableTerms = snapshot.tableStatistics?.terms ?? [];
+  const tableCounts = new Map<string, number>();
+  snapshot.memory.grow(tableTerms.length * TERM_COUNT_BYTES);
+  await task.forEach(tableTerms, ([term, count]) => tableCounts.set(term, count));
+  const planner = new Planner(snapshot, scorer, tableCounts);
   const matches: Matches[] = [];
   // As in Redis, the TFIDF scorers count `*` as one occurrence of a word.
   const scoresWildcard = root.kind === 'all' && scorer?.norm !== undefined;
@@ -102,6 +107,7 @@ class Planner {
   constructor(
     private readonly snapshot: Snapshot,
     private readonly scorer: Scorer | undefined,
+    private readonly tableCounts: Map<string, number>,
   ) {
     this.task = snapshot.task;
   }
@@ -203,7 +209,7 @@ class Planner {
     fields: searched,
   }: Pick<WordNode, 'pattern' | 'fields'>): Promise<Iterators> {
     const { snapshot, task, scorer } = this;
-    const { index } = snapshot;
+    const { index, tableStatistics } = snapshot;
     this.hasWords = true;
     const fields = index.fields.map((field, at) =>
       field.type === 'TEXT' && searched?.includes(at) !== false ? field.weight : undefined,
@@ -212,16 +218,16 @@ class Planner {
     const bySegment: (readonly FoundTerm[])[] = [];
     for (const segment of snapshot.segments)
       bySegment.push(await findTerms(snapshot, segment, 'text', pattern));
-    const counts = new Map<string, number>();
-    if (scorer !== undefined)
+    const counts = tableStatistics === undefined ? new Map<string, number>() : this.tableCounts;
+    if (scorer !== undefined && tableStatistics === undefined)
       await task.forEach(bySegment.flat(), (found) =>
         counts.set(found.term, countDocuments(found) + (counts.get(found.term) ?? 0)),
       );
-    const statistics = await snapshot.statistics();
+    const statistics = tableStatistics ?? (await snapshot.statistics());
     return this.each(async (_, at) => {
       const iterators: DocIterator[] = [];
       await task.forEach(bySegment[at]!, ({ term, list, hidden }) => {
-        const scoreOf = scorer?.forWord(counts.get(term)!, statistics) ?? UNSCORED;
+        const scoreOf = scorer?.forWord(counts.get(term) ?? 1, statistics) ?? UNSCORED;
         const score: WordScorer = index.options.includes('NOFREQS')
           ? (_frequency, length) => scoreOf(1, length)
           : scoreOf;
@@ -368,7 +374,10 @@ interface RankRange {
 }
 
 /** Other forms of a word are indexed under its marked stem, unless they equal the stem. */
-function formsOf(index: IndexDefinition, node: WordNode): readonly Pick<WordNode, 'pattern' | 'fields'>[] {
+export function formsOf(
+  index: IndexDefinition,
+  node: WordNode,
+): readonly Pick<WordNode, 'pattern' | 'fields'>[] {
   const { stem, pattern } = node;
   const fields = index.fields.flatMap(({ type, flags }, at) =>
     type === 'TEXT' && !flags.includes('NOSTEM') && node.fields?.includes(at) !== false ? at : [],

@@ -1,6 +1,10 @@
-/** The scoring functions of Redis. Like the shards of a Redis cluster, each slot uses its own statistics. */
+/** The scoring functions of Redis. */
 
-import type { Statistics } from '../storage/segment.js';
+/** The number of documents in the index, and their total length. */
+interface Statistics {
+  readonly documents: number;
+  readonly words: number;
+}
 
 /** `frequency` is the sum of the weights of the word's occurrences, and `length` is the document's number of words. */
 export type WordScorer = (frequency: number, length: number) => number;
@@ -16,6 +20,8 @@ export interface Scorer {
   readonly prefersCloseWords?: boolean;
   /** Whether only the best part of a union counts. */
   readonly takesBestScore?: boolean;
+  /** Whether a score depends only on its own document. */
+  readonly ignoresStatistics?: boolean;
 }
 
 const K1 = 1.2;
@@ -62,10 +68,19 @@ export const SCORERS = {
   },
   TFIDF: { ...TFIDF, norm: 2 },
   'TFIDF.DOCNORM': { ...TFIDF, norm: 1 },
-  DISMAX: { forWord: () => (frequency) => frequency, finish: (sum) => sum, takesBestScore: true },
-  DOCSCORE: { forWord: () => () => 0, finish: (_sum, documentScore) => documentScore },
+  DISMAX: {
+    forWord: () => (frequency) => frequency,
+    finish: (sum) => sum,
+    takesBestScore: true,
+    ignoresStatistics: true,
+  },
+  DOCSCORE: {
+    forWord: () => () => 0,
+    finish: (_sum, documentScore) => documentScore,
+    ignoresStatistics: true,
+  },
   // It compares payloads, and documents have none.
-  HAMMING: { forWord: () => () => 0 },
+  HAMMING: { forWord: () => () => 0, ignoresStatistics: true },
 } as const satisfies Record<string, Scorer>;
 
 export type ScorerName = keyof typeof SCORERS;

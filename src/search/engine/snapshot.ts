@@ -7,6 +7,7 @@ import { OutOfMemory, type Reservation } from '../../runtime/memory/account.js';
 import type { IndexedState } from '../../slot/model/secondary-index.js';
 import { hasCompleteDocuments, type IndexDefinition } from '../index/definition.js';
 import { type Document, openIndexedDocument, readFromView } from '../index/document.js';
+import type { TableStatistics } from '../messages.js';
 import { readManifest } from '../state/records.js';
 import { DocSet } from '../storage/doc-set.js';
 import type { Segment, Statistics } from '../storage/segment.js';
@@ -35,6 +36,7 @@ export interface Execution {
   readonly pause: Pause;
   /** Slot time. */
   readonly nowMs: number;
+  readonly tableStatistics: TableStatistics | undefined;
 }
 
 /** A document has changed without having been saved. */
@@ -88,6 +90,10 @@ export class Snapshot implements SnapshotHolder {
     this.mayHaveExpired = host.hasExpiredData(execution.nowMs);
     this.hasAllColumns =
       hasCompleteDocuments(index) && readManifest(host.records, index.id)?.scan === undefined;
+  }
+
+  get tableStatistics(): TableStatistics | undefined {
+    return this.execution.tableStatistics;
   }
 
   async statistics(): Promise<Statistics> {

@@ -70,17 +70,24 @@ export async function findTerms(
 export async function listTerms(
   snapshot: Snapshot,
   unit: Unit,
-  pattern: Pattern,
+  patterns: readonly Pattern[],
   isCounted: boolean,
 ): Promise<ReadonlyMap<string, number>> {
   const terms = new Map<string, number>();
-  for (const segment of snapshot.segments)
-    await forEachTerm(snapshot, segment, unit, pattern, (found) => {
-      const count = isCounted ? countDocuments(found) : Number(terms.has(found.term) || hasDocuments(found));
-      if (count === 0) return;
-      if (!terms.has(found.term)) snapshot.memory.grow(TERM_BYTES / 4 + found.term.length);
-      terms.set(found.term, (terms.get(found.term) ?? 0) + count);
-    });
+  // A term that matches several patterns is counted for the first of them.
+  const firstPatterns = new Map<string, number>();
+  for (const [at, pattern] of patterns.entries())
+    for (const segment of snapshot.segments)
+      await forEachTerm(snapshot, segment, unit, pattern, (found) => {
+        if ((firstPatterns.get(found.term) ?? at) !== at) return;
+        const count = isCounted
+          ? countDocuments(found)
+          : Number(terms.has(found.term) || hasDocuments(found));
+        if (count === 0) return;
+        if (!terms.has(found.term)) snapshot.memory.grow(TERM_BYTES / 4 + found.term.length);
+        terms.set(found.term, (terms.get(found.term) ?? 0) + count);
+        if (at < patterns.length - 1) firstPatterns.set(found.term, at);
+      });
   return terms;
 }
 
