@@ -67,6 +67,8 @@ export class Cluster {
     const args = ['--slots', `${slots}`, ...(metadata ? ['--metadata', metadata] : [])];
     const base = await TalusCluster.prepare({
       ...{ directory, logDirectory, nodes, args, program },
+      // Faults do more harm to a transaction whose slots have different leaders.
+      environment: { TALUS_SPREAD_LEADERS: process.env.TALUS_SPREAD_LEADERS ?? 'true' },
       ...{ useDefaultSettings: true, readyMsMax: READY_MS_MAX },
     });
     const directories = base.numbers.map((node) => base.nodeDirectory(node));

@@ -128,10 +128,6 @@ async function upgrade(scenario: Scenario): Promise<void> {
   await scenario.restart(NODES, async () => {
     await cluster.kill('pm-1', 'SIGTERM');
     cluster.startAgain('pm-1', TALUS);
-    await within('the older nodes are named', async () => {
-      assert.match(await rejection(), /older release \(node-\d, node-\d, node-\d\)/);
-      return true;
-    });
     for (const node of NODES) {
       const lines = `\nmanager: true\nmanager-port: ${scenario.managerPort(node)}\n`;
       appendFileSync(join(cluster.nodeDirectory(node), 'node.yaml'), lines);

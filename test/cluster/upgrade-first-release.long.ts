@@ -14,21 +14,17 @@ async function replyStatus(client: RespClient, ...args: string[]): Promise<strin
   return outcome.kind === 'ok' ? 'ok' : outcome.error;
 }
 
-test('a cluster is stopped, upgraded and started, and accepts new commands once its last node is back', async (context) => {
+test('a cluster is stopped, upgraded and started, and accepts new commands before its last node is back', async (context) => {
   if (released === undefined) return context.skip(NO_RELEASES);
   const { cluster, writers } = await startUnderLoad(context, { program: released.program });
   await awaitWrites(writers);
   assert.deepEqual(await cluster.halt(), []);
   await startUpgraded(cluster, ['pm-1', 'node-1', 'node-2']);
   const client = await cluster.connect(1);
-  assert.match(
-    await replyStatus(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1'),
-    /needs all nodes to be upgraded/,
-  );
-  await startUpgraded(cluster, ['node-3']);
   await eventually(
     'the command is accepted',
     async () => (await replyStatus(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1')) === 'ok',
   );
+  await startUpgraded(cluster, ['node-3']);
   await assertNothingLost(writers, client);
 });

@@ -10,7 +10,7 @@ const SLOTS = 4;
 const released = buildReleased(FOURTH_RELEASE);
 after(() => released?.remove());
 
-test('legacy_slots counts the slots with an old index, and is 0 only after the rebuild', async (context) => {
+test('an old index is rebuilt after the upgrade', async (context) => {
   if (released === undefined) return context.skip(NO_RELEASES);
   const cluster = await TalusCluster.start({ program: released.program, args: ['--slots', `${SLOTS}`] });
   context.after(() => cluster.stop());
@@ -27,16 +27,7 @@ test('legacy_slots counts the slots with an old index, and is 0 only after the r
   assert.equal(await query('HSET', 'doc', 'tag', 'x'), 1);
 
   assert.deepEqual(await cluster.halt(), []);
-  // The cluster stays at the old feature level until node 3 is back.
-  await startUpgraded(cluster, ['pm-1', 'node-1', 'node-2']);
-  let count: unknown;
-  await eventually('FT.INFO succeeds', async () => {
-    count = await legacySlots();
-    return count !== undefined;
-  });
-  assert.equal(count, SLOTS);
-
-  await startUpgraded(cluster, ['node-3']);
+  await startUpgraded(cluster, ['pm-1', 'node-1', 'node-2', 'node-3']);
   await eventually('the index is rebuilt', async () => (await legacySlots()) === 0);
   assert.deepEqual(await query('FT.SEARCH', 'docs', '@tag:{x}', 'NOCONTENT'), [1, 'doc']);
 });

@@ -49,6 +49,7 @@ const EXCLUDED_FEATURES = {
   'need large collections, and are tested in test/slot/collection-size.test.ts':
     'MEASURED_TRIMS MEMBER_REBUILD',
   'need extreme values, and are tested in test/commands/tdigest-means.test.ts': 'FINITE_MEANS',
+  'compare slot counts, and are tested in test/search/slot-count.test.ts': 'TABLE_STATISTICS',
   'need large elements, and are tested in test/commands/collection-scan.test.ts': 'SIZED_SCANS',
   'need a scan of a range-partitioned table in a script, and are tested in test/sim/range-scan-cursors.test.ts':
     'LOCAL_CURSORS',
