@@ -12,6 +12,7 @@ import { eventually } from '../../testkit/wait.js';
 /** Without pauses, the writers would starve a starting process of CPU time on a small machine. */
 const PAUSE_MS = 10;
 const RECONNECT_MS = 100;
+const VERIFY_MS_MAX = 300_000;
 
 /** Adds members to sets through one node, and records the acknowledged ones. */
 export class Writer {
@@ -94,7 +95,12 @@ async function start(cluster: TalusCluster, name: string, program: string): Prom
 
 /** Runs `talus verify` on all tables, and returns its summary. */
 export async function assertReplicasEqual(cluster: TalusCluster): Promise<string> {
-  const { code, stdout, stderr } = await cluster.talus('verify');
+  // Exit code 3 means that a lagging replica could not be compared. Any divergence exits with 2.
+  const { code, stdout, stderr } = await eventually(
+    'all replicas are compared',
+    () => cluster.talus('verify').then((outcome) => outcome.code !== 3 && outcome),
+    VERIFY_MS_MAX,
+  );
   assert.equal(code, 0, stdout + stderr);
   assert.match(stdout, /^checked [1-9]\d* slots, .*: all replicas are consistent\n$/);
   return stdout.trim();

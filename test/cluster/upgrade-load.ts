@@ -138,7 +138,6 @@ const OPERATIONS: Readonly<Record<string, (id: number, tag: string) => Operation
     const fields = Object.entries({ ...documentOf(id), v: vectorOf(id) }).flat();
     return search('items', id, key, ['HSET', key, ...fields.map(String)]);
   },
-  // The index rounds these vectors to FLOAT16 and FLOAT32.
   'search on JSON': (id, tag) => {
     const key = `doc:${tag}${id}`;
     const document = { ...documentOf(id), v: [Math.sin(id) / 1e4, id / 3] };
