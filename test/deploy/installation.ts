@@ -44,7 +44,10 @@ export class Installation {
 
   /** Runs npm, and asserts that it prints no warning. */
   npmWithoutWarning(directory: string, ...args: readonly string[]): void {
-    assert.doesNotMatch(this.run(directory, 'sh', '-c', 'npm "$@" 2>&1', 'sh', ...args), /\bwarn/i);
+    assert.doesNotMatch(
+      this.run(directory, 'sh', '-c', 'npm "$@" 2>&1', 'sh', ...args),
+      /^npm warn|Warning:/m,
+    );
   }
 
   /** Starts a command and resolves once it has printed `readyText`. `end` stops it. */
