@@ -61,7 +61,12 @@ export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
   sentinel: ['clients/sentinel.long'],
   sizing: ['cluster/memory.long', 'cluster/placement-options.long'],
   tables: ['cli/commands.long', 'cluster/replica-count.long', 'deploy/operations.long'],
-  upgrading: ['cluster/released-data.long', 'cluster/upgrade-first-release.long', 'cluster/upgrade.long'],
+  upgrading: [
+    'cluster/released-data.long',
+    'cluster/released-older-data.long',
+    'cluster/upgrade-first-release.long',
+    'cluster/upgrade.long',
+  ],
 };
 
 /** Tests of the mechanisms that the operations rely on. */

@@ -17,6 +17,7 @@ const SLOWEST = [
   'deploy/operations.long',
   'deploy/recovery.long',
   'cluster/released-data.long',
+  'cluster/released-older-data.long',
   'cluster/upgrade.long',
   'sim/seeds.test',
 ];

@@ -36,7 +36,7 @@ function archivesIn(directory: string): readonly Archive[] {
     .map((archive) => ({ directory, archive }));
 }
 
-/** These run only nightly. CI opens the killed copy of the same data, which has a log to replay as well. */
+/** Divides the archives between two test files, which run side by side. */
 export function isOlderStoppedCopy({ directory, archive }: Archive): boolean {
   return archive === 'stopped.tar.gz' && !directory.endsWith(RELEASES.at(-1)!);
 }
