@@ -7,8 +7,8 @@
  *   target has been up for as long and is nearly caught up.
  * - After a transfer is requested, the group is left alone for `TRANSFER_COOLDOWN_MS`, whether or not the
  *   transfer succeeded.
- * - Each round requests only a few transfers, and assumes that recently requested transfers have succeeded.
- *   Otherwise it would relieve the same node twice.
+ * - Each round requests only a few transfers, or those of one table that changes its home. It assumes that
+ *   recently requested transfers have succeeded, because it would otherwise relieve the same node twice.
  */
 
 import { splittingOrMergingGroups } from '../cluster/changing-groups.js';
@@ -157,10 +157,7 @@ export function preferredNodeIds(state: State, name: string | undefined): Readon
   return new Set(state.nodes.filter((node) => node.name === name).map(({ nodeId }) => nodeId));
 }
 
-/**
- * Returns whether the group has its desired members. A leader that runs an older version neither reports nor
- * changes its configuration.
- */
+/** Returns whether the group has its desired members. */
 function hasDesiredMembers(group: GroupInfo, { configuration }: ReplicaReport): boolean {
   return configuration === undefined
     ? group.members === undefined

@@ -15,6 +15,13 @@ import { MEASURED_AFTER_MS } from './slots/utilization.js';
 const BUSY_UTILIZATION = 0.75;
 /** A table stays spread for this long after it was last busy, so that bursts do not move leaders back and forth. */
 const SPREAD_FOR_MS = 600_000;
+/** A table that was spread for its load stays busy down to this multiple of the threshold. */
+const KEEP_FACTOR = 0.5;
+/**
+ * Leaders are also apart after a failover, and a new PM leader does not know why they are. The load of such a table
+ * includes its nodes' work as followers, so it can be twice what one home would have.
+ */
+const ADOPT_FACTOR = 2;
 /** A table counts as spread already if no node leads more than this share of its slots. */
 const SPREAD_SHARE_MAX = 2 / 3;
 
@@ -41,7 +48,7 @@ export class TableSpreading {
     }
     const areLeadersApart = maxOf(countLeaders(slots).values()) <= slots.length * SPREAD_SHARE_MAX;
     const isBusy = areLeadersApart
-      ? utilization >= this.busyUtilization / 2
+      ? utilization >= this.busyUtilization * (this.busyAtMs.has(tableId) ? KEEP_FACTOR : ADOPT_FACTOR)
       : utilization >= this.busyUtilization && this.hasSpareNode(slots, nowMs);
     if (isBusy) {
       this.busyAtMs.delete(tableId);

@@ -163,8 +163,9 @@ test('a spread table is gathered once its requests span slots', async () => {
   assert.equal((await run(60, { utilization: 1, crossingFraction: 0.2 })).nodes, 1);
 });
 
-test('a new PM gathers a spread table only if it is idle', async () => {
+test('leaders that a failover or an earlier PM left apart are gathered, unless one node is clearly too few', async () => {
   const apart = (groupId: number) => 1 + (groupId % 3);
-  assert.deepEqual(await (await startCluster(apart))(200, { utilization: 1 }), { nodes: 3, transfers: 0 });
-  assert.deepEqual(await (await startCluster(apart))(70, { utilization: 0 }), { nodes: 1, transfers: 10 });
+  assert.deepEqual(await (await startCluster(apart))(200, { utilization: 1.6 }), { nodes: 3, transfers: 0 });
+  for (const utilization of [0, 0.6])
+    assert.deepEqual(await (await startCluster(apart))(70, { utilization }), { nodes: 1, transfers: 10 });
 });

@@ -40,7 +40,7 @@ export function saturationFindings(
     );
     const underused = local.find((other) => (activityOf(other)?.busyPerMille ?? 0) < UNDERUSED_PER_MILLE);
     const count = local.length + Math.floor(activity.idleCpuPerMille / NODE_CPU_PER_MILLE);
-    const spread = 'spread the load with `talus table slots` and `talus rebalance`';
+    const spread = 'spread the load with `talus table slots` and `talus rebalance`, or set `spread-leaders`';
     const remedy =
       underused === undefined
         ? `run more nodes there (\`talus init\` or \`talus join\` with --nodes ${Math.min(count, LOCAL_NODES_MAX)}), then ${spread}`
