@@ -57,7 +57,8 @@ export function systemEnv(log: Log): Env {
     cachedMonotonicMs: () => (iterationStartMs === undefined ? monotonicMs() : lastReadMs + suspendedMs),
     wallMs: () => Date.now(),
     after: (delayMs, run) => {
-      const timer = setTimeout(run, delayMs);
+      // A deadline may have just passed, and Node.js warns about a negative delay.
+      const timer = setTimeout(run, Math.max(0, delayMs));
       return { cancel: () => clearTimeout(timer) };
     },
     alignedDelayMs,
