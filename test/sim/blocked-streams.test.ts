@@ -78,3 +78,29 @@ test('each entry goes to one of the blocked consumers of a group', () =>
     }
     assert.deepEqual(consumers.flat().sort(), ['b,3-0,f,v', 'c,1-0,f,v', 'c,2-0,f,v']);
   }));
+
+test('a poll of XREADGROUP runs once', () =>
+  withSimCluster({ slots: 4 }, async (sim, execute) => {
+    await execute(SETUP);
+    await execute(Array.from({ length: 5 }, () => words(READS.XREADGROUP(5))));
+    const counts = { transactions: 0, retries: 0 };
+    for (const machine of [1, 2, 3]) {
+      const replies = send(sim, machine, 'INFO stats');
+      await sim.wait('the reply', 500, () => replies.length > 0);
+      for (const name of ['transactions', 'retries'] as const)
+        counts[name] += Number(new RegExp(`cross_slot_${name}:(\\d+)`).exec(replies[0]!)![1]);
+    }
+    assert.deepEqual(counts, { transactions: 5, retries: 0 });
+  }));
+
+test('one entry wakes more clients than a node runs transactions for at once', () =>
+  withSimCluster({ slots: 4 }, async (sim, execute) => {
+    const clients: string[][] = [];
+    for (let round = 0; round < 12; round++) {
+      for (let at = 0; at < 250; at++) clients.push(send(sim, 1, 'XREAD BLOCK 0 STREAMS a b 0 0'));
+      await pass(sim, 100);
+    }
+    await execute([words('XADD a 1 f v')]);
+    await sim.wait('the replies', 5000, () => clients.every(({ length }) => length > 0));
+    assert.deepEqual(new Set(clients.flat()), new Set(['a,1-0,f,v']));
+  }));

@@ -80,6 +80,7 @@ export interface CommandStateMachine {
   readonly corruptReply: Reply;
   /** Returns the keys that the command reads but does not change. */
   keysRead(argv: Args): readonly Buffer[];
+  sharedKeys(argv: Args): readonly Buffer[];
   /**
    * For a write that may change nothing, such as a script, returns a name that identifies it. The leader
    * first tries such a command as a read, and backs off per name if the attempts turn out to write. Returns
@@ -150,6 +151,7 @@ export function createStateMachine(
       'UNCERTAIN the stored value is corrupt and has no other replica; restore a backup or run talus salvage',
     ),
     keysRead,
+    sharedKeys,
     fastPathKey: mayOnlyRead,
     returnsData: (argv) => lookupCommand(argv)?.group === 'scripting',
     weight,
@@ -251,6 +253,15 @@ function keysRead(argv: Args): readonly Buffer[] {
   return (spec.keys?.positions(argv) ?? []).flatMap(({ at, flags }) =>
     flags.includes('RO') ? [argv[at]!] : [],
   );
+}
+
+/** A write whose keys Redis all flags as read-only, such as XREADGROUP, still stores its changes in them. */
+function sharedKeys(argv: Args): readonly Buffer[] {
+  const request = resolveCommand(argv);
+  if (request.kind === 'rejected') return [];
+  const { spec, keys } = request;
+  const read = keysRead(argv);
+  return isWrite(spec) && spec.mayOnlyRead === undefined && read.length === keys.length ? [] : read;
 }
 
 /**

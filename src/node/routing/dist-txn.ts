@@ -83,14 +83,14 @@ export function mergeLocks(all: Iterable<LocksByGroup>): LocksByGroup {
  */
 export function declaredLocks(
   { watched, commands }: DistTxn,
-  stateMachine: Pick<StateMachine<unknown>, 'keys' | 'keysRead'>,
+  stateMachine: Pick<StateMachine<unknown>, 'keys' | 'sharedKeys'>,
   tableOf: (tableId: number) => TableInfo,
 ): LocksByGroup {
   const locks: MutableLocks = new Map();
   for (const { groupId, keys } of watched) for (const key of keys) addKey(locks, groupId, key, 'shared');
   for (const { tableId, argv } of commands) {
     const table = tableOf(tableId);
-    const readOnlyKeys = new Set(stateMachine.keysRead?.(argv).map(toKeyName));
+    const readOnlyKeys = new Set(stateMachine.sharedKeys?.(argv).map(toKeyName));
     for (const key of stateMachine.keys(argv))
       addKey(locks, groupIdOfKey(table, key), key, readOnlyKeys.has(toKeyName(key)) ? 'shared' : 'exclusive');
     // The destination key of a MOVE or COPY into another table.

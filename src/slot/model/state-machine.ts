@@ -40,6 +40,8 @@ export interface StateMachine<R> {
   mayNeedSpace?(argv: Argv): boolean;
   /** Returns the keys that the command reads but does not write. */
   keysRead?(argv: Argv): readonly Buffer[];
+  /** Returns the keys for which the command needs only a shared lock. */
+  sharedKeys?(argv: Argv): readonly Buffer[];
   /**
    * For a write that may turn out to change nothing, such as a script, returns a name that identifies it. The
    * leader first tries such a command as a read, and logs it only if it tries to write. It backs off per name

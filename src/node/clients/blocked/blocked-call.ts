@@ -260,7 +260,12 @@ export class BlockedCall implements BlockedCallHandle {
     });
     this.inFlight = undefined;
     if (outcome.kind === 'rejected' && outcome.reason === 'moved') return this.handleMoved(outcome);
-    if (outcome.kind === 'rejected' && TRANSIENT_REJECTIONS.has(outcome.reason))
+    // One write can wake more clients than a node serves at once.
+    const isWoken = sent === 'command' && part.wasTried;
+    if (
+      outcome.kind === 'rejected' &&
+      (TRANSIENT_REJECTIONS.has(outcome.reason) || (isWoken && outcome.reason === 'busy'))
+    )
       return this.handleRejection(part, sent, outcome);
     if (outcome.kind === 'unknown') return this.end(CLOSE);
     if (outcome.kind !== 'done') return this.end(outcomeToReply(outcome));
