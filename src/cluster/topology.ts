@@ -268,7 +268,7 @@ export interface NodeReport {
   readonly nodeId: number;
   readonly epoch: number;
   readonly pid: number;
-  /** The version of the node's software. Absent if the node is too old to report it. */
+  /** The version of the node's software. */
   readonly version?: string;
   /** The expiry time of the node's TLS certificate, in Unix milliseconds. Absent if TLS is not used. */
   readonly certificateEndsMs?: number;

@@ -2,8 +2,8 @@
  * Stores the ACL users that operators create with `ACL SETUSER`, in addition to the implicit owner of each
  * table. Users are part of the metadata of the placement manager (PM), and are published with the topology.
  *
- * The nodes interpret the ACL rules. PM only ensures that concurrent changes are not lost, that user names
- * are unique, and that no users exist while some node is too old to support them.
+ * The nodes interpret the ACL rules. PM only ensures that concurrent changes are not lost, and that user names
+ * are unique.
  */
 import type { UserChange, UserInfo } from '../cluster/topology.js';
 import type { Log } from '../runtime/env.js';

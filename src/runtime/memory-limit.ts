@@ -10,7 +10,7 @@ export interface MemoryLimits {
 }
 
 export function memoryLimits(): MemoryLimits {
-  // Without a limit, `constrainedMemory` returns undefined, 0 or 2^64, depending on the version of Node.js.
+  // Without a limit, `constrainedMemory` returns 0 or 2^64.
   const totalBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
   return { totalBytes, heapBytes: getHeapStatistics().heap_size_limit };
 }

@@ -351,7 +351,10 @@ export class Coordinator {
   }
 
   /** Repeats the request until the slot has sent all parts of its result. */
-  private async readSlot<Result>(ask: Ask, read: SlotRead): Promise<SlotAnswer<Result>> {
+  private async readSlot<Result>(
+    ask: Ask,
+    read: ReadRequest & Pick<SlotRead, 'indexId' | 'signature'>,
+  ): Promise<SlotAnswer<Result>> {
     const { env } = this.table;
     const newId = (): number => env.random.u32() * 2 ** 20 + env.random.below(2 ** 20);
     for (let [id, hits] = [newId(), [] as unknown[]]; ;) {

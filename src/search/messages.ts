@@ -50,7 +50,7 @@ export type IndexRead = { readonly kind: 'catalog' } | SlotRead;
 export type SlotRead = ReadRequest & {
   readonly signature: string;
   readonly indexId: number;
-  readonly call?: Call;
+  readonly call: Call;
 };
 
 export type ReadRequest = {

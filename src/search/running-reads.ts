@@ -47,28 +47,25 @@ export class RunningReads implements DerivedIndex {
 
   private constructor(private readonly host: IndexHost) {}
 
-  /** Returns a `SlotAnswer` as JSON. A coordinator of feature level 7 sends no `call`, and gets the whole result at once. */
+  /** Returns a `SlotAnswer` as JSON. */
   async answer(
-    call: Call | undefined,
+    { id, received }: Call,
     timeoutMs: number,
     search: Search,
     isQueued: boolean,
   ): Promise<string> {
     const { host, reads } = this;
-    const { id, received } = call ?? { id: host.env.random.float(), received: 0 };
     if (!reads.has(id) && received > 0) return JSON.stringify({ isLost: true } satisfies SlotAnswer<never>);
     const read = reads.get(id) ?? this.start(id, timeoutMs, search, isQueued);
     let hasMore = false;
     try {
       read.timer?.cancel();
-      await (call === undefined
-        ? read.outcome
-        : host.waitAtMost(read.outcome, WAITS.reply * host.requestTimeoutMs));
+      await host.waitAtMost(read.outcome, WAITS.reply * host.requestTimeoutMs);
       const { hits = [], ...rest } = read.result ?? {};
       const part: string[] = [];
       for (
         let bytes = 0;
-        received + part.length < hits.length && (bytes < PART_BYTES || call === undefined);
+        received + part.length < hits.length && bytes < PART_BYTES;
         bytes += part.at(-1)!.length
       )
         part.push(JSON.stringify(hits[received + part.length]));

@@ -26,7 +26,7 @@ import { SlotIndexes } from './writer/slot-indexes.js';
 export async function answerRead(reader: TaskReader, message: SlotRead): Promise<Reply> {
   const record = readIndexRecord(reader.host.records);
   const index = record.catalog.indexes.find(({ id }) => id === message.indexId);
-  const hasStarted = message.call !== undefined && RunningReads.of(reader.host).has(message.call);
+  const hasStarted = RunningReads.of(reader.host).has(message.call);
   if (index === undefined || (!hasStarted && signatureOf(record.catalog) !== message.signature))
     return toReply({ staleVersion: record.catalog.version });
   try {

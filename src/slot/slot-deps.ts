@@ -138,13 +138,10 @@ export interface SlotPeers<S> {
   readonly snapshots: SlotSnapshots<S>;
 }
 
-/** The log entry that produced some notices. */
-export type NoticeSource = LogPosition;
-
 /** Sends push notifications (anything other than the reply to a request) to clients on any node. */
 export interface SlotPubSub extends BlockedClientNotifier {
   /** Sends an entry's Pub/Sub messages and keyspace events to their subscribers. */
-  publish(groupId: number, notices: readonly Notice[], source?: NoticeSource): void;
+  publish(groupId: number, notices: readonly Notice[], source?: LogPosition): void;
   /** Returns true if any client subscribes to keyspace events. */
   keyspaceEventsEnabled(): boolean;
   /** Sends invalidations for changed keys to the clients that track them (client-side caching). */

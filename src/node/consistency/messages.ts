@@ -1,7 +1,7 @@
 /**
  * Wire format of the messages of the replica consistency check, in which a slot's leader compares digests
  * (hashes) of its replicas' data. The leader sends on the `request` stream, and replicas reply on the `reply`
- * stream of the same connection. They are used from feature level 7.
+ * stream of the same connection.
  */
 
 import { messageCodec } from '../../cluster/peer-messages.js';

@@ -20,8 +20,8 @@ import { databaseNumber } from '../../cluster/databases.js';
 import type { ChannelKind } from '../../commands/server/session.js';
 import type { NodeId, PeerTransport, StreamKind } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
 import type { Notice } from '../../slot/model/txn.js';
-import type { NoticeSource } from '../../slot/slot-deps.js';
 import type { Invalidation } from '../../slot/state/client-tracking.js';
 import { FormatError } from '../../util/bytes.js';
 import { valueOrPromise } from '../../util/value-or-promise.js';
@@ -220,7 +220,7 @@ export class PubSub {
    * Publishes the notices that a Raft group produced. A notice is a Pub/Sub message or a key event. Their
    * receivers are not counted. `source` is the log entry that produced them, if every replica knows them.
    */
-  publishNotices(notices: readonly Notice[], groupId: number, source?: NoticeSource): void {
+  publishNotices(notices: readonly Notice[], groupId: number, source?: LogPosition): void {
     const entry = source && { groupId, term: source.term, index: source.index };
     const table = this.node.topology().locate(groupId)?.table;
     this.notifyPrefixTrackers(notices, table && (databaseNumber(table) ?? table.tableId));

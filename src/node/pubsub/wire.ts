@@ -1,7 +1,6 @@
 /**
  * The wire format of the Pub/Sub frames between nodes. A node sends its clients' topics on the request
  * stream, and receives the messages for them on the reply stream of the same connection.
- * Peers at feature level 1 do not support these frames, and are sent none.
  */
 import { messageCodec } from '../../cluster/peer-messages.js';
 import {
@@ -23,7 +22,7 @@ interface Invalidation {
   readonly isBroadcast: boolean;
   /** The session that changed the keys. */
   readonly writer: string;
-  /** The number that selects the table of the keys, if it is known. Sent from feature level 8. */
+  /** The number that selects the table of the keys, if it is known. */
   readonly database?: number | undefined;
   /** The changed keys, or undefined if any key may have changed. */
   readonly names: readonly string[] | undefined;
@@ -71,9 +70,9 @@ const FRAME = union({
   /** Carries `notify-keyspace-events` and the time at which it was set. */
   classes: struct({ atMs: varint, letters: text }),
   invalidate: INVALIDATION,
-  /** A message from a log entry, which more than one node may send. Used from feature level 7. */
+  /** A message from a log entry, which more than one node may send. */
   entryMessage: struct({ entry: ENTRY_ID, topic: latin1, payload: bytes }),
-  /** Requests the messages after a position in the peer's backlog. The kinds from here on need feature level 8. */
+  /** Requests the messages after a position in the peer's backlog. */
   resume: struct(POSITION),
   /** The following messages come after `seq`. If some had to be skipped, `lostAgeMs` is the age of the newest. */
   position: struct({ ...POSITION, lostAgeMs: optional(varint, 'trailing') }),

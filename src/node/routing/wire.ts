@@ -148,7 +148,7 @@ const REPLY = union({
     requestId: varint,
     reason: oneOf(REASONS, 'notLeader'),
     ...LEADER,
-    /** The slot's key range, for `moved`. Releases before feature level 7 omit and ignore it. */
+    /** The slot's key range, for `moved`. */
     range: optional({ write: encodeInterval, read: decodeInterval }, 'trailing'),
   }),
   unknown: struct({ requestId: varint }),

@@ -113,18 +113,10 @@ export class OptimisticRead {
     }
   }
 
-  /**
-   * Reads the declared keys. If there is only one remote slot, it is read last and on its own.
-   */
   private async readAllDeclaredKeys(locks: LocksByGroup): Promise<void> {
-    const { coordinator, memory } = this.deps;
+    const { memory } = this.deps;
     if (!memory.acquire(locks)) return this.tables.fetchInBatches(locks, memory);
-    const coordinatorLock = locks.get(coordinator);
-    const others = [...locks].filter(([groupId]) => groupId !== coordinator);
-    if (others.length === 1 && coordinatorLock !== undefined)
-      await this.readDeclaredKeys(coordinator, coordinatorLock);
-    else if (coordinatorLock !== undefined) others.push([coordinator, coordinatorLock]);
-    await Promise.all(others.map(([groupId, lock]) => this.readDeclaredKeys(groupId, lock)));
+    await Promise.all([...locks].map(([groupId, lock]) => this.readDeclaredKeys(groupId, lock)));
   }
 
   private async readDeclaredKeys(groupId: number, lock: KeyLockSet): Promise<void> {
@@ -163,9 +155,7 @@ export class OptimisticRead {
     };
   }
 
-  /**
-   * Throws `ReadAborted` if a key has changed since it was read.
-   */
+  /** Throws `ReadAborted` if a key has changed since it was read. */
   private async validateReads(): Promise<void> {
     const validations = [...this.readSet].map(([groupId, readSets]) =>
       this.sendRead(groupId, { kind: 'compareKeys', readSets, rows: [] }),
