@@ -1,6 +1,7 @@
 /** Changes the indexes and the cluster while the search workload runs, and compares the replicas. */
 
 import assert from 'node:assert/strict';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { areOperationsDone } from '../sim/admin-operations.js';
 import { FAULT_FREE_SCENARIO } from '../sim/crash-script.js';
 import { pick, type Scenario } from '../sim/scenario.js';
@@ -47,12 +48,13 @@ export function selectedSeeds(usual: string): number[] {
 export async function withSearchCluster(
   seed: number,
   keysPerIndex: number,
-  scenario: Partial<Scenario>,
+  { featureLevel = FEATURE_LEVEL, ...scenario }: Partial<Scenario> & { readonly featureLevel?: number },
   body: (workload: SearchWorkload) => Promise<void>,
 ): Promise<void> {
   await runSimulation(
     { seed, scenario: { ...FAULT_FREE_SCENARIO, slots: 1, node: NODE, ...scenario } },
     async (sim) => {
+      sim.placement.nodeFeatureLevel = featureLevel;
       await sim.start();
       await body(new SearchWorkload(sim, sim.rng(72), keysPerIndex));
       return 0;

@@ -78,7 +78,8 @@ export class SimPlacement {
   readonly messages = new TopologyMessages();
   /** Called when a session message is sent to a node or to PM. */
   onMessage: (nodeId: number, to: 'node' | 'pm', bytes: number) => void = () => {};
-  /** The level with which nodes register. A test raises it and restarts them to simulate an upgrade. */
+  /** The level with which nodes register. A test lowers it to simulate the previous release. */
+  nodeFeatureLevel = FEATURE_LEVEL;
   readonly metadata: SimMetadata;
   private current: PmProcess | undefined;
   private startCount = 0;
@@ -262,13 +263,13 @@ export class SimPlacementClient implements PlacementClient {
   }
 
   private register(pm: PmProcess, attempt: number): void {
-    const { scheduler } = this.placement;
+    const { scheduler, nodeFeatureLevel: featureLevel } = this.placement;
     const { registrationKey } = this;
     const { name, zone = '', boot } = this.options;
     const address = { ...addressOf(name, this.placement.isCarried), zone };
     const known = { ...this.identity, ...(boot && { boot }), counters: this.options.counters() };
     scheduler.after(this.placement.delayUs(), 'pm register', pm.proc, () => {
-      pm.manager.register({ registrationKey, address, ...known, featureLevel: FEATURE_LEVEL }).then(
+      pm.manager.register({ registrationKey, address, ...known, featureLevel }).then(
         (identity) =>
           this.toNode(attempt, 'pm registered', () => void this.registered(pm, identity, attempt)),
         () => this.toNode(attempt, 'pm refused', () => this.tryLater(RETRY_MS)),
