@@ -68,6 +68,9 @@ const OUTPUT_LENGTH_MAX = 65_536;
  */
 const TEST_SETTINGS = { TALUS_DRAIN_NOTICE_MS: '0', TALUS_SPLIT_BUSY: '0', TALUS_SPREAD_LEADERS: 'true' };
 
+/** An `environment` for published figures, which must show what users get by default. */
+export const HOME_NODES = { TALUS_SPREAD_LEADERS: 'false' };
+
 export class TalusCluster {
   /** The most recent output of all processes since the launcher was last started. */
   output = '';

@@ -9,7 +9,7 @@ import { FAST_RETRY } from '../../testkit/gap-writer.js';
 import { NamespaceCluster } from '../../testkit/namespace-cluster.js';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { signal } from '../../testkit/processes.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { HOME_NODES, TalusCluster } from '../../testkit/talus-cluster.js';
 import { parseArgs } from '../arguments.js';
 import { EXIT, quantile, Report, type Verdict } from '../report.js';
 import { startTable } from '../results.js';
@@ -29,7 +29,7 @@ export async function runFailover(args: readonly string[]): Promise<Verdict> {
     },
   });
   const report = new Report('failover');
-  const cluster = await TalusCluster.start({ args: ['--slots', `${SLOTS}`] });
+  const cluster = await TalusCluster.start({ args: ['--slots', `${SLOTS}`], environment: HOME_NODES });
   const gaps = await measureWriteGaps(report, cluster, {
     name: 'kill',
     count: Number(values.kills),

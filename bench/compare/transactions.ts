@@ -1,6 +1,6 @@
 /** The `transactions` suite: transactions and scripts compared with plain commands, and BullMQ on both servers. */
 import { Queue, Worker } from 'bullmq';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { HOME_NODES, TalusCluster } from '../../testkit/talus-cluster.js';
 import { startRedis } from '../servers/standalone-redis.js';
 import { type Case, type Suite, times } from './suite.js';
 import { measureThroughput, summarize, THROUGHPUT_COLUMNS, type ThroughputCase } from './throughput.js';
@@ -24,7 +24,9 @@ export const transactions: Suite<
   ],
   cases: ({ slots }) => [...transactionCases(Math.max(2, slots)), BULLMQ],
   async *measure(cases, { options, report, manage }) {
-    const cluster = manage(await TalusCluster.start({ args: ['--slots', `${options.slots}`] }));
+    const cluster = manage(
+      await TalusCluster.start({ args: ['--slots', `${options.slots}`], environment: HOME_NODES }),
+    );
     const ports = cluster.addresses.map(({ port }) => port);
     yield* measureThroughput(
       report,
