@@ -77,6 +77,9 @@ export class LeaderBalancer {
     if (nowMs < this.nextPlanMs) return new Map();
     this.dropExpired();
     const mismatches = reportedMismatches(state.nodes, this.nodeRegistry);
+    const alive = new Set(
+      state.nodes.map(({ nodeId }) => nodeId).filter((id) => this.nodeRegistry.isAlive(id)),
+    );
     // Skip PM's metadata table, because moving its leader would move PM leadership as well.
     const groups = userTables(state.tables).flatMap((table) => {
       const changing = splittingOrMergingGroups(table);
@@ -84,7 +87,7 @@ export class LeaderBalancer {
       // ones are copied from the leader, so only an operator may choose it.
       const isPinned = ({ groupId }: GroupInfo): boolean =>
         changing.has(groupId) || mismatches.get(groupId)?.hasMajority === false;
-      return table.groups.flatMap((group) => this.leadership(table.tableId, group, isPinned(group)));
+      return table.groups.flatMap((group) => this.leadership(table.tableId, group, isPinned(group), alive));
     });
     const preferred = preferredNodeIds(state, this.settings.preferredLeader);
     const moves = planLeaders(groups, {
@@ -106,7 +109,12 @@ export class LeaderBalancer {
    * Describes the group for the balancing algorithm, or returns an empty list if it has no leader. A group
    * that must keep its leader is still counted, with that leader as its only target.
    */
-  private leadership(tableId: number, group: GroupInfo, isPinned: boolean): readonly SlotLeadership[] {
+  private leadership(
+    tableId: number,
+    group: GroupInfo,
+    isPinned: boolean,
+    alive: ReadonlySet<number>,
+  ): readonly SlotLeadership[] {
     const leader = this.nodeRegistry.leaderOf(group.groupId);
     if (leader === undefined) return [];
     const { groupId } = group;
@@ -115,7 +123,7 @@ export class LeaderBalancer {
     const others = mayMove ? this.eligibleFollowers(group, leader) : [];
     const load = this.nodeRegistry.sustainedLoadOf(groupId);
     const targetNodeIds = [leaderNodeId, ...others];
-    const members = desiredNodeIds(group).filter((nodeId) => this.nodeRegistry.isAlive(nodeId));
+    const members = desiredNodeIds(group).filter((nodeId) => alive.has(nodeId));
     const memberNodeIds = [...new Set([...targetNodeIds, ...members])];
     return [{ groupId, tableId, leaderNodeId, targetNodeIds, memberNodeIds, load }];
   }

@@ -35,6 +35,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'Upgrade from an older version': 'cluster/upgrade-first-release.long.ts',
   Downgrading: 'cluster/upgrade.long.ts',
   'Access control': 'cluster/passwords-and-tokens.long.ts',
+  Leaders: 'cluster/home-node.test.ts',
   'Run several nodes on a machine': 'cli/local-nodes.long.ts',
   'Search indexes': 'import-export/indexes.long.ts',
   'CPU and placement': 'cluster/placement-options.long.ts',

@@ -8,7 +8,7 @@
  * 3. It then sends each slot that it writes a *part*, which the leader logs only under the same grant. The
  *    transaction is committed once every part is, and an applied part keeps its key locked until it is resolved.
  * 4. Anyone may ask a slot for its part. If the slot has none, its leader revokes the grant and commits its log
- *    before it says so, which aborts the transaction. That refusal needs no record, because no grant is repeated.
+ *    before it says so, which aborts the transaction. That rejection needs no record, because no grant is repeated.
  * 5. A slot remembers a commit until all others have resolved their parts. The next transaction may lock a key as
  *    soon as the resolution is in the leader's log, because its own part follows the resolution.
  *
@@ -25,8 +25,8 @@ export const FLAWS = [
   'reads are confirmed before all locks are granted',
   'a deposed leader confirms reads',
   'an unresolved part does not lock its key',
-  'a refusal leaves the grant',
-  'a refusal ignores the uncommitted entries',
+  'a rejection leaves the grant',
+  'a rejection ignores the uncommitted entries',
   'a deposed leader refuses',
   'a commit is forgotten at once',
   'the reply precedes a part',
@@ -217,19 +217,23 @@ class CommitModel {
       (!isUnresolved || this.flaw === 'a commit is forgotten at once')
     )
       yield log('forget');
-    // A later refusal would find no part to abort.
+    // A later rejection would find no part to abort.
     if (!isUnresolved || txn.isRefused) return;
     if (this.flaw === 'a deposed leader refuses' && slot.deposed?.parts[t] === 'none')
       yield [
         `the deposed leader of slot ${s} refuses transaction ${t}`,
         (next) => (next.txns[t]!.isRefused = true),
       ];
-    if (slot.parts[t] === 'none' && (!isWaiting || this.flaw === 'a refusal ignores the uncommitted entries'))
+    if (
+      slot.parts[t] === 'none' &&
+      (!isWaiting || this.flaw === 'a rejection ignores the uncommitted entries')
+    )
       yield [
         `slot ${s} refuses transaction ${t}`,
         (next) => {
           next.txns[t]!.isRefused = true;
-          if (slot.lock?.txn === t && this.flaw !== 'a refusal leaves the grant') next.slots[s]!.lock = null;
+          if (slot.lock?.txn === t && this.flaw !== 'a rejection leaves the grant')
+            next.slots[s]!.lock = null;
         },
       ];
   }

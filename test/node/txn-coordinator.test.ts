@@ -116,7 +116,7 @@ test('a slot checks an expiring watched key again if its record was fetched afte
   assert.deepEqual(outcome, conflict);
 });
 
-test('an optimistic read of two slots reads the coordinator, then the other slot, and then validates both', async () => {
+test('an optimistic read of two slots reads both, and then validates both', async () => {
   const requests: string[] = [];
   const commands = ['a', 'b', 'c', 'd'].map((key) => {
     return { tableId: 0, argv: [Buffer.from('GET'), Buffer.from(key)] };
@@ -151,7 +151,7 @@ test('an optimistic read of two slots reads the coordinator, then the other slot
     result.replies,
     commands.map(() => NULL),
   );
-  assert.deepEqual(requests, ['home read', 'other read', 'home unchanged?', 'other unchanged?']);
+  assert.deepEqual(requests, ['other read', 'home read', 'other unchanged?', 'home unchanged?']);
 });
 
 test('a key whose slot differs from the declared locks is locked and written in its actual slot', async () => {

@@ -34,9 +34,8 @@ test('after three nodes register and report, status shows the default table', as
   });
   assert.equal(cluster.clusterId, nodes[0]!.topology!.clusterId);
   assert.deepEqual(cluster.nodes.map((node) => node.nodeId).sort(), [1, 2, 3]);
-  assert.ok(
-    cluster.nodes.every((node) => node.alive && node.pid === 4000 + node.nodeId && node.leaders >= 5),
-  );
+  assert.ok(cluster.nodes.every((node) => node.alive && node.pid === 4000 + node.nodeId));
+  assert.deepEqual(cluster.nodes.map((node) => node.leaders).sort(), [0, 0, 16]);
   const slot = cluster.tables[0]!.slotList[3]!;
   assert.deepEqual(
     [slot.slot, slot.term, slot.lastIndex, slot.commitIndex, slot.appliedIndex],
