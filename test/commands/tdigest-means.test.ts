@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FINITE_MEANS_LEVEL } from '../../src/cluster/features.js';
-import { decodeTDigestHeader, readCentroids } from '../../src/commands/probabilistic/tdigest.js';
+import {
+  decodeTDigestHeader,
+  emptyTDigest,
+  mergeTDigests,
+  readCentroids,
+} from '../../src/commands/probabilistic/tdigest.js';
 import { FakeSlot } from './fake-slot.js';
 import { run } from './harness.js';
 
@@ -33,4 +38,16 @@ test('entries of an earlier level overflow as they did, and the next merge of ce
   slot.featureLevel = FINITE_MEANS_LEVEL;
   run(slot, `tdigest.add t ${EXTREMES}`);
   assert.ok(areMeansFinite(slot, 't'));
+});
+
+test('entries of an earlier level order NaN as 0.3.0 does on Node.js 20', () => {
+  const means = [Number.NaN, 8, Number.NaN, 4];
+  const empty = { head: emptyTDigest(100), centroids: [] };
+  const digest = { ...empty, centroids: means.map((mean) => ({ mean, weight: 1 })) };
+  // The centroids of one digest are sorted before those of the next are added.
+  const { centroids } = mergeTDigests([digest, empty], 100, FINITE_MEANS_LEVEL - 1);
+  assert.deepEqual(
+    centroids.map(({ mean }) => mean),
+    means,
+  );
 });

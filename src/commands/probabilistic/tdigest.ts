@@ -113,6 +113,7 @@ function mergeCentroids({ head, centroids }: MergedTDigest, featureLevel: number
   const areMeansFinite = featureLevel >= FINITE_MEANS_LEVEL;
   // The order in which `sort` leaves NaN depends on the version of V8. Older data and dumps may contain such means.
   const sortable = areMeansFinite ? centroids.map((centroid) => withFiniteMean(centroid, head)) : centroids;
+  // Entries of earlier levels need the order of Node.js 20, which `toSorted` still has and `sort` does not.
   const sorted = sortable.toSorted((a, b) => a.mean - b.mean);
   const meanOf = areMeansFinite ? finiteMeanOf : incrementalMeanOf;
   const result = weight <= 1 ? sorted : mergeNeighbors(sorted, weight, head.compression, meanOf);
