@@ -184,3 +184,9 @@ test('an etcd URL is parsed into hosts and a prefix, which has a default', () =>
   });
   assert.deepEqual(parseEtcdUrl('etcds://a:1'), { hosts: ['https://a:1'], prefix: '/talus/' });
 });
+
+test('an IP address in an etcd URL is rejected only with TLS', () => {
+  for (const hosts of ['127.0.0.1:1', 'a:1,127.0.0.1', '[::1]:1'])
+    assert.throws(() => parseEtcdUrl(`etcds://${hosts}/x`), /use a host name/);
+  assert.deepEqual(parseEtcdUrl('etcd://127.0.0.1:1').hosts, ['http://127.0.0.1:1']);
+});

@@ -2,6 +2,7 @@
  * Opens the metadata store that the configuration of a standalone placement manager specifies: embedded or
  * etcd.
  */
+import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { readSecretFile } from '../../runtime/config-parsing.js';
 import type { Env } from '../../runtime/env.js';
@@ -50,5 +51,10 @@ export function parseEtcdUrl(url: string): { readonly hosts: readonly string[]; 
   const names = slash < 0 ? rest : rest.slice(0, slash);
   const path = slash < 0 ? '' : rest.slice(slash).replace(/\/+$/, '');
   const protocol = scheme === 'etcds' ? 'https' : 'http';
-  return { hosts: names.split(',').map((name) => `${protocol}://${name}`), prefix: `${path || '/talus'}/` };
+  const addresses = names.split(',');
+  // The client sends the host as the TLS server name, and Node.js fails each connection if that is an IP address.
+  const numeric = addresses.find((address) => isIP(address.replace(/:\d+$/, '').replace(/[[\]]/g, '')) !== 0);
+  if (scheme === 'etcds' && numeric !== undefined)
+    throw new Error(`cannot connect to etcd at ${numeric} with TLS: use a host name in an etcds:// URL`);
+  return { hosts: addresses.map((address) => `${protocol}://${address}`), prefix: `${path || '/talus'}/` };
 }
