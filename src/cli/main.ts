@@ -3,8 +3,7 @@ import { type Command, CommanderError } from 'commander';
 import { adviseOnRedisSetting } from '../runtime/redis-settings.js';
 import { createProgram } from './program.js';
 
-// Hide deprecation warnings from libraries, such as gRPC's warning about TLS to an IP address. Users cannot
-// act on them.
+// Hide deprecation warnings from libraries. Users cannot act on them.
 process.noDeprecation = true;
 
 const SERVER_COMMANDS = ['start', 'node', 'pm', 'init', 'join'];

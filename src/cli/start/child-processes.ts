@@ -63,8 +63,8 @@ export function v8Workers(cores: number, processCount: number): number {
 
 /**
  * Size of one semi-space, which is half of V8's young generation. When it fills up, V8 copies all live
- * objects, including everything that the node has loaded or written. V8's default of 16 MiB causes pauses of
- * up to 50 ms when three nodes share two cores, and uses 24 MiB more per node.
+ * objects, including everything that the node has loaded or written. V8's default is up to 32 MiB. Even 16 MiB
+ * causes pauses of up to 50 ms when three nodes share two cores, and uses 24 MiB more per node.
  */
 const SEMI_SPACE_MIB_MAX = 8;
 
