@@ -25,7 +25,8 @@
  *   applied; the value log; exactly-once forwarding; size limits and eviction.
  * - Level 8: a more compact value log; search indexes in segments;
  *   corrections that change how an entry is applied or what nodes send to each other.
- * - Level 9: the means of a t-digest stay finite; search scores use the statistics of all slots.
+ * - Level 9: the means of a t-digest stay finite; search scores use the statistics of all slots; scripts and
+ *   cross-slot transactions run once, and log their changes as parts.
  */
 export const FEATURE_LEVEL = 9;
 
@@ -78,6 +79,8 @@ export const HGETEX_DELETION_LEVEL = 8;
 export const SIZED_SCANS_LEVEL = 8;
 /** From this level on, merging the centroids of a t-digest leaves no mean infinite or NaN. */
 export const FINITE_MEANS_LEVEL = 9;
+/** From this level on, scripts and cross-slot transactions run under grants, and log parts. */
+export const PARTS_LEVEL = 9;
 /** Nodes below this level can neither count the terms of a whole query, nor score with the statistics of all slots. */
 export const TABLE_STATISTICS_LEVEL = 9;
 

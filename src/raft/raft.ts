@@ -81,6 +81,10 @@ export class Raft implements RaftCore {
     };
   }
 
+  get lastIndex(): Index {
+    return this.state.log.lastIndex;
+  }
+
   get leader(): MemberId {
     return this.state.leader;
   }

@@ -25,6 +25,7 @@ import {
 import { SYNTAX_ERROR } from '../commands/core/errors.js';
 import { requiredLevel } from '../commands/core/feature-levels.js';
 import { recordUses } from '../commands/core/key-uses.js';
+import { runWrite } from '../commands/core/run-write.js';
 import { recordKeyspaceEvents } from '../commands/keys/keyspace-events.js';
 import type { ScriptEngine, ScriptEnvironment } from '../commands/scripts/script-engine.js';
 import { error, type Reply } from '../resp/reply.js';
@@ -180,7 +181,7 @@ export class CommandCalls implements CommandExecutor {
       request,
       () => {
         const publishEvents = recordKeyspaceEvents(spec, view, argv, context.nowMs);
-        const reply = spec.write(view, argv, context, engine);
+        const reply = runWrite(view, request, spec, argv, context, engine);
         publishEvents?.(reply);
         return reply;
       },

@@ -30,9 +30,10 @@ import {
   type BlockedClientsDeps,
 } from './blocked/blocked-clients.js';
 import { checksOwnSpace, type SpaceShortage, withShortage } from './model/call-flags.js';
+import type { GrantCommand, InternalCommand } from './model/internal-commands.js';
 import { toKeyName } from './model/key-encoding.js';
 import { containsKey, type Interval } from './model/position.js';
-import { hasKeylessCommand, keysIncludingWatched, type RequestBody } from './model/request-body.js';
+import { hasKeylessCommand, internalBatch, keysIncludingWatched, type RequestBody } from './model/request-body.js';
 import type { BlockingRules } from './model/state-machine.js';
 import { type View, WriteAttempted } from './model/txn.js';
 import { ReadOnlyFastPath } from './read-only-fast-path.js';
@@ -79,6 +80,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   execute(request: SlotRequest<R>, expectedTerm: number): void {
     const reason = this.rejectionReason(request, expectedTerm);
     if (reason !== undefined) return request.done({ kind: 'rejected', reason });
+    if (request.body.kind === 'step' && this.tryGrantCommand(request, request.body.command)) return;
     if (request.kind === 'write') {
       const shortage = this.spaceShortage(request.body);
       const flagged = shortage && this.flagScript(request, shortage);
@@ -96,6 +98,36 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     if (request.blockingPart !== undefined && blocking !== undefined)
       this.blockedClients(blocking).submit(request);
     else this.enqueue(request);
+  }
+
+  /** Runs a command that concerns the grant and needs no log entry. Returns false for any other. */
+  private tryGrantCommand(request: SlotRequest<R>, command: InternalCommand): boolean {
+    const { grants } = this.lockQueue;
+    if (command.kind === 'grant') this.requestGrant(request, command);
+    else if (command.kind === 'release') grants.release(command.txnId);
+    else if (command.kind === 'track') this.trackKeys(command.nodeId, command.keys);
+    else return false;
+    if (command.kind !== 'grant') request.done({ kind: 'done', replies: [this.slot.stateMachine.okReply!] });
+    return true;
+  }
+
+  private requestGrant(request: SlotRequest<R>, command: GrantCommand): void {
+    const { session, expectedRange, from, deadlineMs } = request;
+    const { txnId, heads, keys } = command;
+    const fetch = internalBatch({ kind: 'fetch', txnId, heads, keys, pages: [] });
+    const done: SlotRequest<R>['done'] = (outcome) => request.done(outcome);
+    this.lockQueue.grants.request({
+      ...command,
+      ...{ expectedRange, from, deadlineMs },
+      done: (reason) => {
+        if (reason !== undefined) return done({ kind: 'rejected', reason });
+        this.readWhenReady({ session, kind: 'read', allowFollowerRead: false, body: fetch, deadlineMs, done });
+      },
+    });
+  }
+
+  get queuedCount(): number {
+    return this.requests.queuedCount;
   }
 
   /** Cross-slot transactions are checked by their coordinator, which knows their commands. */
@@ -121,6 +153,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   enqueue(request: SlotRequest<R>): void {
     const pending = request.kind === 'write' ? new PendingWrite(request) : new PendingRead(request);
     const { body, allowFollowerRead } = request;
+    if (pending.kind === 'write' && body.kind === 'step' && body.command.kind === 'part')
+      return this.lockQueue.addPart(pending, body.command);
     const knowsAllLocks = allowFollowerRead || this.slot.isLeaderUpToDate;
     if (knowsAllLocks && !this.needsLockCheck(body)) this.onLocksCleared(pending);
     else this.lockQueue.add(pending);
@@ -130,7 +164,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   onLocksCleared(pending: PendingRequest<R>): void {
     const { request } = pending;
     if (request.trackingNodeId !== undefined && this.returnsData(request))
-      this.trackKeys(request.trackingNodeId, request.body);
+      this.trackKeysOf(request.trackingNodeId, request.body);
     const sessionOrder = this.requests.track(pending);
     if (sessionOrder.held.length === 0 && this.passesBarriers(pending)) {
       this.admit(pending);
@@ -256,9 +290,9 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     if (slot.isClosed || !canServe || (expectedTerm !== 0 && expectedTerm !== term)) return 'notLeader';
     if (this.isStaleRoute(request)) return 'moved';
     const isFull = this.requests.outstanding + lockQueue.size >= slot.settings.outstandingRequestsMax;
-    // A command that releases a transaction's locks may exceed the limit, because all the queued requests may
-    // be waiting for those locks.
-    return isFull && !lockQueue.releasesLocks(request.body) ? 'busy' : undefined;
+    // A command that releases a transaction's locks or grant may exceed the limit, because all the queued requests
+    // may be waiting for those.
+    return isFull && !lockQueue.unblocksOthers(request.body) ? 'busy' : undefined;
   }
 
   /**
@@ -328,12 +362,12 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
       ? this.lockQueue.canBypass(session, body)
       : slot.isLeaderUpToDate;
     if (!isFree) return false;
-    if (trackingNodeId !== undefined) this.trackKeys(trackingNodeId, body);
+    if (trackingNodeId !== undefined) this.trackKeysOf(trackingNodeId, body);
     return slot.mayRead() && this.hasAppliedVisibleWrites();
   }
 
   /** No client can know of a write that is committed but not applied, unless another replica or an earlier leader had it. */
-  private hasAppliedVisibleWrites(): boolean {
+  hasAppliedVisibleWrites(): boolean {
     const { applier, raft, isLeaderUpToDate } = this.slot;
     if (applier.index >= raft.commitIndex) return true;
     return isLeaderUpToDate && !applier.isMidEntry && applier.index >= raft.sharedCommitIndex;
@@ -344,8 +378,9 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
    * slot.
    */
   private needsLockCheck({ kind }: RequestBody): boolean {
-    const { size, isClosed, pause } = this.lockQueue;
-    return kind === 'step' || size > 0 || isClosed || pause !== undefined || !this.slot.state.locks.isEmpty;
+    const { size, isClosed, pause, grants } = this.lockQueue;
+    const isPaused = isClosed || pause !== undefined || grants.blocksWrites;
+    return kind === 'step' || size > 0 || isPaused || !this.slot.state.locks.isEmpty;
   }
 
   /** Queues a write unless its watched keys have changed. They are stripped from it, because they are never logged. */
@@ -377,9 +412,12 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
    * Registers the keys of a read for client-side caching. This happens before the read runs, so that no
    * change is missed.
    */
-  private trackKeys(trackingNodeId: number, body: RequestBody): void {
-    const { stateMachine, shared, state } = this.slot;
-    const names = keysIncludingWatched(body, stateMachine).map(toKeyName);
-    state.watches.trackedKeys.track(trackingNodeId, names, TRACKED_KEYS_MAX / shared.slotCount);
+  trackKeys(trackingNodeId: number, keys: readonly Buffer[]): void {
+    const { shared, state } = this.slot;
+    state.watches.trackedKeys.track(trackingNodeId, keys.map(toKeyName), TRACKED_KEYS_MAX / shared.slotCount);
+  }
+
+  private trackKeysOf(trackingNodeId: number, body: RequestBody): void {
+    this.trackKeys(trackingNodeId, keysIncludingWatched(body, this.slot.stateMachine));
   }
 }

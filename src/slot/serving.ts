@@ -98,6 +98,7 @@ export class Serving<R> implements ApplyListener<R> {
       if (this.requests.hasReadyReads) this.admission.reads.serve(this.slot.applier.index);
     }
     if (this.acks.waiting.length > 0) this.acks.replyToSatisfied();
+    this.admission.lockQueue.grants.advance();
     this.sendInvalidations();
   }
 
@@ -131,6 +132,7 @@ export class Serving<R> implements ApplyListener<R> {
     const { index, term } = entry;
     const shouldPublish =
       execution !== undefined && execution.notices.length > 0 && this.isPublisherOf(entry);
+    this.admission.lockQueue.grants.revoke();
     // Send the replies first, because a client expects them before any messages about its own changes.
     this.requests.onApplied(index, term, execution?.replies ?? []);
     if (this.admission.lockQueue.size > 0) this.admission.lockQueue.recheck();

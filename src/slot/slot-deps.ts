@@ -64,8 +64,8 @@ export interface SlotDeps<R, S> {
 
 /** Keeps the replies to forwarded writes available across a failover (`node/replicas/write-outcomes.ts`). */
 export interface SlotOutcomes<R> {
-  /** Called for each applied entry that has receipts. */
-  onApplied(logPosition: LogPosition, execution: EntryExecution<R>): void;
+  /** Called for each applied entry that has receipts, or resolves the part of a transaction. */
+  onApplied(logPosition: LogPosition, execution: EntryExecution<R>, groupId: number): void;
   /** Encodes replies for the log. Returns undefined if they are larger than `bytesMax`. */
   encode(replies: readonly R[], bytesMax: number): readonly Buffer[] | undefined;
 }

@@ -246,6 +246,7 @@ export class Slot<R>
    */
   peerDown(nodeId: number): void {
     this.admission.blocked?.onNodeDisconnected(nodeId);
+    this.admission.lockQueue.grants.onNodeDown(nodeId);
     for (const member of this.membersOn(nodeId)) {
       this.raft.unreachable(member, this.now());
       const rank = campaignRank(this.raft.status.configuration, this.descriptor, member);
@@ -596,8 +597,8 @@ export class Slot<R>
     }
     const step = execution && digestStepOf(execution.entry);
     if (step !== undefined) this.report({ kind: 'digestDue', step });
-    if (execution?.entry.receipts !== undefined)
-      this.outcomes?.onApplied({ index: entry.index, term: entry.term }, execution);
+    if (execution !== undefined && (execution.entry.receipts !== undefined || execution.hasResolvedPart))
+      this.outcomes?.onApplied({ index: entry.index, term: entry.term }, execution, this.descriptor.groupId);
     this.serving.onEntryApplied(entry, execution);
   }
 

@@ -123,10 +123,11 @@ export class SplitMergeState<R> {
 
   /** True if the entire log is applied and no membership change or leadership transfer is in progress. */
   get isStable(): boolean {
-    const { applier, raft } = this.slot;
+    const { applier, raft, serving } = this.slot;
     const { configuration, lastIndex, transferringTo } = raft.status;
     const isSimpleConfiguration = configuration.votersOutgoing.length + configuration.learners.length === 0;
-    return isSimpleConfiguration && transferringTo === 0 && applier.isIdle && applier.index === lastIndex;
+    const isApplied = applier.isIdle && applier.index === lastIndex;
+    return isSimpleConfiguration && transferringTo === 0 && isApplied && !serving.proposals.hasRunningTxn;
   }
 
   /** On the leader, the number of entries that the slowest member does not have on disk yet. */

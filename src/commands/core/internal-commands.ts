@@ -1,35 +1,11 @@
 /**
- * Executes internal commands against a slot (a shard with its own Raft group). They implement cross-slot
- * transactions (two-phase commit), splits and merges, and updates to the placement manager's metadata.
- * `slot/model/internal-commands.ts` defines the commands, and docs/internals/transactions.md describes the
- * transaction protocol.
+ * Executes internal commands against a slot. They implement transactions, splits and merges, and updates to the
+ * placement manager's metadata. `slot/model/internal-commands.ts` defines them.
  *
- * Internal commands are logged and replied to like other commands, but clients cannot send them. None can
- * fail once a transaction has committed, because anything that could be rejected is rejected when the keys
- * are locked.
- *
- * A cross-slot transaction first locks its keys in each slot (`lock`). Its *coordinator*, the slot that runs
- * the protocol, then logs `commit`, which also stores a *transaction record* with the *write set* (the
- * encoded changes) of every other participant. Each participant applies its write set with `finish`, and
- * `forget` then deletes the transaction record. A transaction can also read without locks. It then gets a
- * *read version*, a token with which it later checks that the keys have not changed.
- *
- * A key's *record* holds its type, its expiry and a small value; a large value is stored in separate *pages*.
- * A *row* is a record or a page as the storage engine encodes it. An *internal record* is a replicated value
- * that clients cannot see, such as a lock.
+ * Internal commands are logged and replied to like other commands, but clients cannot send them.
  */
-import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
-import {
-  type CommitCommand,
-  type CompareKeysCommand,
-  type EvictCommand,
-  type InternalCommand,
-  keysOfInternalCommand,
-  type ListKeysCommand,
-  type LockCommand,
-  lockSetOf,
-} from '../../slot/model/internal-commands.js';
-import { fromKeyName, rowName } from '../../slot/model/key-encoding.js';
+import { OK, type Reply } from '../../resp/reply.js';
+import type { EvictCommand, InternalCommand } from '../../slot/model/internal-commands.js';
 import {
   EXPECTED_SOURCE,
   encodeInterval,
@@ -43,50 +19,21 @@ import {
   MERGE_TARGET,
   NEW_SLOT,
 } from '../../slot/model/range-records.js';
-import type { ScanPage, Txn, View } from '../../slot/model/txn.js';
-import { decodeLock, encodeLock, lockRecordName, mergeLocks } from '../../slot/txn/key-locks.js';
-import { encodeTxnRecord, txnRecordName } from '../../slot/txn/txn-records.js';
-import { INTERNAL_ERROR } from './errors.js';
+import type { Txn, View } from '../../slot/model/txn.js';
+import { COMMITTED_PREFIX } from '../../slot/txn/part.js';
+import { applyPart, applyResolution, partStateOf, type RunEffect, readTxnCommand } from './txn-commands.js';
+import { applyTwoPhaseCommand, readTwoPhaseCommand } from './two-phase-commands.js';
 import { applyMetadataTxn } from './metadata-txn.js';
 
-/** The transaction has had no effect and never will. */
-const ABORTED = error('TRYAGAIN transaction aborted');
-
-/** The data that the transaction read may have changed since. */
-const CONFLICT = error('TRYAGAIN keys changed during the transaction');
-
-/**
- * Executes an internal command that changes nothing. `readRows` and `confirm` first check that the
- * transaction still holds its locks. `readKeys` and `listKeys` return data with a read version, which
- * `compareKeys` and `compareSlot` validate. `isOpen` returns 1 if the transaction can still commit, or has
- * committed and still has its transaction record.
- */
 export function readInternalCommand(view: View, command: InternalCommand): Reply {
   switch (command.kind) {
-    case 'readRows':
-      // Only the transaction that holds a key's lock may read its pages. Without the lock, the pages could be
-      // deleted at any time.
-      return isAborted(view, command.txnId) ? ABORTED : array(view.rows(command.rows).map(orNull));
-    case 'confirm':
-      return isAborted(view, command.txnId) ? ABORTED : OK;
-    case 'readKeys':
-      return array([
-        bulk(Buffer.from(view.takeReadVersion(command.keys))),
-        ...readRecords(view, command.keys),
-      ]);
-    case 'compareKeys':
-      return compareKeys(view, command);
-    case 'listKeys':
-      return listKeys(view, command);
-    case 'compareSlot':
-      return view.isSlotUnchanged(command.readVersion, command.txnId ?? '') ? OK : CONFLICT;
-    case 'isOpen': {
-      const isOpen =
-        view.internal(txnRecordName(command.txnId)) ?? view.internal(lockRecordName(command.txnId));
-      return integer(isOpen === undefined ? 0 : 1);
-    }
+    case 'fetch':
+    case 'fetchNames':
+    case 'checkWatch':
+    case 'listParts':
+      return readTxnCommand(view, command);
     default:
-      return error(INTERNAL_ERROR);
+      return readTwoPhaseCommand(view, command);
   }
 }
 
@@ -97,16 +44,17 @@ export function readInternalCommand(view: View, command: InternalCommand): Reply
  * colliding with those of the source. `transact` updates the placement manager's metadata, and `digest`
  * starts a replica consistency check.
  */
-export function applyInternalCommand(txn: Txn, command: InternalCommand): Reply {
+export function applyInternalCommand(txn: Txn, command: InternalCommand, runEffect: RunEffect): Reply {
   switch (command.kind) {
-    case 'lock':
-      return lock(txn, command);
-    case 'commit':
-      return commit(txn, command);
-    case 'finish':
-      return resolve(txn, command.txnId, command.writeSet);
-    case 'forget':
-      return putInternalRecords(txn, { [txnRecordName(command.txnId)]: undefined });
+    case 'part':
+      return applyPart(txn, command, runEffect);
+    case 'resolve':
+      return applyResolution(txn, command, runEffect);
+    case 'inquire':
+      return partStateOf(txn, command.txnId);
+    case 'forgetParts':
+      for (const txnId of command.txnIds) txn.putInternal(COMMITTED_PREFIX + txnId, undefined);
+      return OK;
     case 'copyPages':
       // RENAME leaves the pages of a large value where the old key name put them, so a split could separate
       // the key from its pages. Copying the key onto itself stores the pages with the key.
@@ -141,7 +89,7 @@ export function applyInternalCommand(txn: Txn, command: InternalCommand): Reply 
     case 'digest':
       return OK;
     default:
-      return readInternalCommand(txn, command);
+      return applyTwoPhaseCommand(txn, command);
   }
 }
 
@@ -156,85 +104,4 @@ function evict(txn: Txn, { keys, onlyVolatile }: EvictCommand): Reply {
 function putInternalRecords(txn: Txn, records: Readonly<Record<string, Buffer | undefined>>): Reply {
   for (const [name, value] of Object.entries(records)) txn.putInternal(name, value);
   return OK;
-}
-
-function isAborted(view: View, txnId: string | undefined): boolean {
-  return txnId !== undefined && view.internal(lockRecordName(txnId)) === undefined;
-}
-
-function readRecords(view: View, keys: readonly Buffer[]): readonly Reply[] {
-  return view.rows(keys.map((key) => rowName(key, view.isByRange))).map(orNull);
-}
-
-/**
- * Locks the keys (the prepare phase). Normally returns their records, because the transaction is about to read
- * them.
- */
-function lock(txn: Txn, command: LockCommand): Reply {
-  const name = lockRecordName(command.txnId);
-  const existingLock = txn.internal(name);
-  const keys = keysOfInternalCommand(command);
-  if (command.omitsRecords) {
-    // Like reading the records, this deletes the expired keys.
-    txn.prefetch(keys, true);
-    for (const key of keys) txn.head(key);
-  }
-  const records = command.omitsRecords ? [] : readRecords(txn, keys);
-  txn.putInternal(name, encodeLock(mergeLocks(existingLock && decodeLock(existingLock), lockSetOf(command))));
-  return array(records);
-}
-
-function compareKeys(view: View, { readSets, rows }: CompareKeysCommand): Reply {
-  // Validate before reading the rows, because the rows of a changed key may have been deleted.
-  if (!readSets.every(({ readVersion, keys }) => view.isUnchanged(keys, readVersion))) return CONFLICT;
-  return array(view.rows(rows).map(orNull));
-}
-
-/**
- * Lists keys for a transaction that reads the whole slot. The reply holds a read version, the slot's key
- * count, the point at which to continue, and then each key with its type. With a count of 0, no keys are
- * listed.
- */
-function listKeys(view: View, { txnId = '', from, count }: ListKeysCommand): Reply {
-  const readVersion = view.takeReadVersion([]);
-  if (!view.isSlotUnchanged(readVersion, txnId)) return CONFLICT;
-  const page: ScanPage = count === 0 ? { keys: [], next: undefined } : view.scan({ from, count });
-  const next = page.next === undefined ? NULL : bulk(Buffer.from(String(page.next), 'latin1'));
-  const entries = page.keys.flatMap(({ key, kind }) => [bulk(key), bulk(Buffer.from(kind))]);
-  return array([bulk(Buffer.from(readVersion)), integer(view.size()), next, ...entries]);
-}
-
-/**
- * Commits the transaction at the coordinator: applies its write set, releases its locks and, if there are
- * other participants, stores the transaction record.
- */
-function commit(txn: Txn, { txnId, writeSet, participants }: CommitCommand): Reply {
-  if (txn.internal(lockRecordName(txnId)) === undefined) return ABORTED;
-  txn.applyWriteSet(writeSet);
-  releaseLocks(txn, txnId);
-  if (participants.length > 0) txn.putInternal(txnRecordName(txnId), encodeTxnRecord(participants));
-  return OK;
-}
-
-/**
- * Applies the write set at a participant and releases the locks. This is idempotent, because a repeated call
- * finds no lock.
- */
-function resolve(txn: Txn, txnId: string, writeSet: Buffer): Reply {
-  if (txn.internal(lockRecordName(txnId)) === undefined) return OK;
-  txn.applyWriteSet(writeSet);
-  releaseLocks(txn, txnId);
-  return OK;
-}
-
-function releaseLocks(txn: Txn, txnId: string): void {
-  const name = lockRecordName(txnId);
-  const keys = [...decodeLock(txn.internal(name)!).keys()].map(fromKeyName);
-  // Keys that expired while they were locked can be removed now, which requires their records to be loaded.
-  txn.prefetch(keys, true);
-  txn.putInternal(name, undefined);
-}
-
-function orNull(bytes: Buffer | undefined): Reply {
-  return bytes === undefined ? NULL : bulk(bytes);
 }

@@ -19,7 +19,8 @@
  * written the log entry. A logged command that this version does not know stops the process.
  */
 
-import { error, integer, NULL_ARRAY, type Reply } from '../../resp/reply.js';
+import { error, integer, NULL_ARRAY, OK, type Reply } from '../../resp/reply.js';
+import { seededRandom } from '../../runtime/random.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import {
   CrossSlotAccess,
@@ -48,6 +49,10 @@ import {
 import { FOREIGN_KEYS, INTERNAL_ERROR, quoteArg } from './errors.js';
 import { applyInternalCommand, readInternalCommand } from './internal-commands.js';
 import { recordUses } from './key-uses.js';
+import { runWrite } from './run-write.js';
+import type { RunEffect } from './txn-commands.js';
+
+const NO_RANDOM = seededRandom(0);
 
 export interface Outcome {
   readonly reply: Reply;
@@ -77,6 +82,7 @@ export interface CommandStateMachine {
   undeclaredKeys(argv: Args): UndeclaredKeys | undefined;
   isBlind(argv: Args): boolean;
   mayNeedSpace(argv: Args): boolean;
+  readonly okReply: Reply;
   readonly corruptReply: Reply;
   /** Returns the keys that the command reads but does not change. */
   keysRead(argv: Args): readonly Buffer[];
@@ -137,15 +143,30 @@ export function createStateMachine(
 ): CommandStateMachine & { readonly blocking: typeof waiting } {
   const scriptsFor = (ctx: ReadContext): ScriptEngine =>
     ctx.user === undefined ? engineFor(ctx) : restrictScripts(ctx.user, engineFor(ctx), commandRegistry);
+  const runEffect: RunEffect = (txn, argv, nowMs) => {
+    // A command that draws random numbers is never logged as an effect.
+    const ctx = { nowMs, index: 1, featureLevel: txn.featureLevel, random: NO_RANDOM };
+    const request = resolveCommand(argv);
+    if (request.kind === 'rejected' || !isWrite(request.spec)) throw unknownCommandError(argv, ctx);
+    const savepoint = txn.savepoint();
+    try {
+      request.spec.write(txn, argv, ctx, engineFor(ctx));
+      savepoint.release();
+    } catch (caught) {
+      if (caught instanceof PageFault || caught instanceof InvariantError) throw caught;
+      savepoint.rollBack();
+    }
+  };
   return {
     read: (view, argv, ctx) => read(view, argv, ctx, scriptsFor(ctx)),
     apply: (txn, argv, ctx) => apply(txn, argv, ctx, scriptsFor(ctx)),
     readInternal: readInternalCommand,
-    applyInternal: applyInternalCommand,
+    applyInternal: (txn, command) => applyInternalCommand(txn, command, runEffect),
     keys,
     undeclaredKeys,
     isBlind,
     mayNeedSpace,
+    okReply: OK,
     // The write is in the log, so it takes effect in a restored backup.
     corruptReply: error(
       'UNCERTAIN the stored value is corrupt and has no other replica; restore a backup or run talus salvage',
@@ -206,7 +227,7 @@ function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): 
     // Undefined if no client needs keyspace events. Commands called from a script publish their own events.
     const publishEvents =
       spec.group === 'scripting' ? undefined : recordKeyspaceEvents(spec, txn, argv, ctx.nowMs);
-    const reply = isWrite(spec) ? spec.write(txn, argv, ctx, scripts) : spec.read(txn, argv, ctx, scripts);
+    const reply = isWrite(spec) ? runWrite(txn, request, spec, argv, ctx, scripts) : spec.read(txn, argv, ctx, scripts);
     publishEvents?.(reply);
     recordUses(txn, request, ctx);
     return { reply, failed: false };

@@ -21,6 +21,7 @@
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { areAdjacent, contains, joinIntervals } from '../../slot/model/position.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
+import { COMMITTED_PREFIX, listParts } from '../../slot/txn/part.js';
 import { listTxnRecords } from '../../slot/txn/txn-records.js';
 import { invariant } from '../../util/assert.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -169,7 +170,7 @@ export async function runMerge(
  * merge would lose such a record.
  */
 function hasNoTxnRecords({ state }: NodeSlot): boolean {
-  return listTxnRecords(state.internal).length === 0;
+  return listTxnRecords(state.internal).length + listParts(state.internal, COMMITTED_PREFIX).length === 0;
 }
 
 function createMergeCommand(slot: NodeSlot, source: NodeSlot): InternalCommand {

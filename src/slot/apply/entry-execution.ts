@@ -15,12 +15,12 @@
  * The result depends only on the entry and the state, so every replica reaches the same state.
  */
 
-import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
+import { PARTS_LEVEL, RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import { type Random, seededRandom } from '../../runtime/random.js';
 import { invariant } from '../../util/assert.js';
 import { pushAll, sumOf } from '../../util/lists.js';
 import { changesInterval, type EvictCommand, type InternalCommand } from '../model/internal-commands.js';
-import { SALVAGE_RECORD } from '../model/internal-records.js';
+import { type InternalRecords, SALVAGE_RECORD } from '../model/internal-records.js';
 import { fromKeyName, toKeyName } from '../model/key-encoding.js';
 import {
   argumentCountOf,
@@ -50,6 +50,7 @@ import { signatureOfNeeds } from '../state/pool/pins.js';
 import { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type GenerationCounter, WriteTxn } from '../state/write-txn.js';
+import { changesAppliedBy, keysOfWriteSet } from '../txn/part.js';
 import { IndexUpdater } from './index-updates.js';
 
 /**
@@ -92,6 +93,7 @@ export class EntryExecution<R> {
   expiredFields = 0;
   evictedKeys = 0;
   hasSkippedCommand = false;
+  hasResolvedPart = false;
   /** True once failed loads are being repeated. That is no progress, so it must not postpone timeouts. */
   isRetrying = false;
   /**
@@ -280,7 +282,7 @@ export class EntryExecution<R> {
   private prefetchKeys(loader: RecordFinder | undefined): void {
     this.phase = 'due';
     if (this.state.isFullyCached) return;
-    const { keys, overwrittenKeys } = keysOfEntry(this.entry, this.stateMachine);
+    const { keys, overwrittenKeys } = keysOfEntry(this.entry, this.stateMachine, this.state.internal);
     const needs =
       loader === undefined
         ? uncachedRecords(this.state, keys.concat(overwrittenKeys))
@@ -344,11 +346,9 @@ export class EntryExecution<R> {
 
   private takeExpired(): readonly ExpiryEntry[] {
     const { expiry, ownership, classifyExpiry } = this.state;
-    const { timeMs, bodies } = this.entry;
-    const [first] = bodies;
-    const movesKeys = first?.kind === 'step' && changesInterval(first.command);
-    if (!this.state.usesExpiry || expiry.nextMs > timeMs || ownership.mergeTarget !== undefined || movesKeys)
-      return [];
+    const { timeMs } = this.entry;
+    if (!this.state.usesExpiry || expiry.nextMs > timeMs || ownership.mergeTarget !== undefined) return [];
+    if (needsUnchangedState(this.entry)) return [];
     this.fieldsLeft = this.expiryLimit;
     const { due, unknown, needsLoad } = expiry.takeDue(timeMs, this.fieldsLeft, (entry) =>
       this.skippedKeys?.has(entry.name) ? 'stale' : classifyExpiry(entry),
@@ -417,7 +417,8 @@ export class EntryExecution<R> {
     const reply =
       command.kind === 'index'
         ? this.indexUpdater.apply(command.message, this.entry.featureLevel)
-        : this.stateMachine.applyInternal(txn, eviction ?? command);
+        : this.stateMachine.applyInternal(txn, eviction ?? this.withoutLockedKeys(command));
+    this.hasResolvedPart ||= command.kind === 'resolve';
     const expired = eviction?.keys.flatMap((key) => this.findExpired(key) ?? []) ?? [];
     this.publish(txn);
     if (eviction && eviction.indexId === undefined) this.evictedKeys += txn.notices.length;
@@ -431,6 +432,12 @@ export class EntryExecution<R> {
     return typeof cached === 'object' && hasExpired(expiryOf(cached.record), this.entry.timeMs)
       ? cached
       : undefined;
+  }
+
+  /** The write set of an unresolved part refers to the pages where they are now. */
+  private withoutLockedKeys(command: InternalCommand): InternalCommand {
+    if (command.kind !== 'copyPages' || this.entry.featureLevel < PARTS_LEVEL) return command;
+    return { ...command, keys: command.keys.filter((key) => !this.state.locks.isHeld(toKeyName(key))) };
   }
 
   private withEvictableKeys(command: EvictCommand): EvictCommand {
@@ -533,17 +540,32 @@ export function runAtomic<R>(
 export function keysOfEntry<R>(
   entry: CommandEntry,
   stateMachine: StateMachine<R>,
+  internal: InternalRecords,
 ): Record<'keys' | 'overwrittenKeys', readonly Buffer[]> {
   const keys: Buffer[] = [];
   const overwrittenKeys: Buffer[] = [];
   for (const body of entry.bodies) {
-    if (body.kind === 'step')
+    const changes = body.kind === 'step' ? changesAppliedBy(body.command, internal) : undefined;
+    if (changes !== undefined) {
+      pushAll(overwrittenKeys, keysOfWriteSet(changes.writeSet));
+      for (const { key } of changes.effects) keys.push(key);
+    } else if (body.kind === 'step')
       pushAll(ignoresValues(body.command) ? overwrittenKeys : keys, keysOfBody(body, stateMachine));
     else
       for (const argv of body.commands)
         pushAll(stateMachine.isBlind?.(argv) ? overwrittenKeys : keys, stateMachine.keys(argv));
   }
   return { keys, overwrittenKeys };
+}
+
+/**
+ * Returns true if the entry must remove no expired keys. The key counts of a split or merge must stay correct, and a
+ * part must find the state that its transaction has read. The entry with a slot's range may precede a part.
+ */
+function needsUnchangedState({ bodies: [first], featureLevel }: CommandEntry): boolean {
+  if (first?.kind !== 'step') return false;
+  const { kind } = first.command;
+  return kind === 'part' || (kind === 'initialRange' && featureLevel >= PARTS_LEVEL) || changesInterval(first.command);
 }
 
 function ignoresValues(command: InternalCommand): boolean {

@@ -26,7 +26,7 @@ import type { Applier, LogPosition } from '../apply/applier.js';
 import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import type { Freezer } from '../checkpoint/freezer.js';
 import type { StoredState } from '../checkpoint/stored-states.js';
-import { isTwoPhaseCommitStep } from '../model/internal-commands.js';
+import { decidesCrossSlotTxn } from '../model/internal-commands.js';
 import { keysOfBody, type RequestBody } from '../model/request-body.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import type { StateMachine } from '../model/state-machine.js';
@@ -112,13 +112,13 @@ export class EarlyApply {
     batch.afterWrite.push(() => this.onWritten(entries));
   }
 
-  /** Membership changes, two-phase commit and restores are synchronous, because others act on their results. */
+  /** Membership changes, cross-slot transactions and restores are synchronous, because others act on their results. */
   private needsQuorum(entry: BinlogEntry): boolean {
     if (entry.kind === 'configuration') return true;
     const writes = this.deps.requests.writesOf(entry) ?? [];
     return writes.some(
       ({ request: { body } }) =>
-        body.kind === 'step' && (isTwoPhaseCommitStep(body.command) || body.command.kind === 'load'),
+        body.kind === 'step' && (decidesCrossSlotTxn(body.command) || body.command.kind === 'load'),
     );
   }
 

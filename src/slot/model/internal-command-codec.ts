@@ -5,6 +5,17 @@
  * a zero byte, which clients cannot send. No other file knows the encoded names.
  *
  *   encoded name and arguments                     kind, if different
+ *   grant    txnId startedAtMs options heads keys  (this and the next ten: feature level 9 and later)
+ *   release  txnId
+ *   track    nodeId key ...
+ *   fetch    txnId heads keys pages
+ *   list     txnId from count [to]                 fetchNames; a negative count scans backward
+ *   watched  txnId token key ...                   checkWatch
+ *   parts                                          listParts
+ *   part     txnId groupIds changes
+ *   resolve  txnId commits
+ *   inquire  txnId
+ *   done     txnId ...                             forgetParts
  *   lock     txnId options key ...
  *   rows     txnId row ...                         readRows, or confirm if there are no rows
  *   see      key ...                               readKeys
@@ -31,10 +42,12 @@
  * - A `row` is a storage engine key without the prefix that identifies the replica's data. A `readVersion` is
  *   a token with which a leader can tell whether keys have changed since a read. A `writeSet` is a
  *   transaction's encoded changes to one slot. An `interval` is the range of keys that a slot owns.
+ * - The options of `grant` are the sum of 1 for `isAlone` and 2 for `countsKeys`. `heads`, `keys` and `pages` are
+ *   length-prefixed lists, and `groupIds` is a list of varints.
  * - An absent `txnId` is encoded as an empty argument.
  * - The options of `lock` are 1 if it waits and 0 otherwise. If the last n keys are shared, `:n` follows.
  * - In `seen`, the rows and the keys are length-prefixed lists, as are the keys in `load`.
- * - In `names`, `from` is either a decimal number, or `=` followed by a key name.
+ * - In `names` and `list`, a position is either a decimal number, or `=` followed by a key name.
  * - Intervals, slots and numbers are encoded as in `slot/model/range-records.ts`.
  *
  * Earlier releases use the same encoding, except for `see`, `seen`, `names`, `quiet`, `transact`,
@@ -42,29 +55,70 @@
  */
 
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
-import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, FormatError, toLatin1 } from '../../util/bytes.js';
 import {
   type AdminCommand,
+  type GrantControlCommand,
   type InternalCommand,
   keysOfInternalCommand,
   type LockCommand,
   type ParticipantWriteSet,
   parseLoadStep,
   type ReadSet,
+  type TxnLogCommand,
+  type TxnReadCommand,
 } from './internal-commands.js';
-import { decodeArgv, encodeArgv } from './list-codec.js';
+import { decodeArgv, decodeList, encodeArgv } from './list-codec.js';
 import * as own from './range-records.js';
 import type { Argv } from './state-machine.js';
 import type { ScanPosition } from './txn.js';
 
 /** The first byte of an internal command's encoded name. */
 const INTERNAL_PREFIX = 0;
+const [PART, RESOLVE] = [encodeName('part'), encodeName('resolve')];
+const [ZERO, ONE] = [Buffer.alloc(1, '0'), Buffer.alloc(1, '1')];
 
 export function isInternalCommand(argv: Argv): boolean {
   return argv[0]?.[0] === INTERNAL_PREFIX;
 }
 
 export function encodeInternalCommand(command: InternalCommand): Argv {
+  switch (command.kind) {
+    case 'part':
+      return [PART, latin1(command.txnId), encodeGroupIds(command.groupIds), command.changes];
+    case 'resolve':
+      return [RESOLVE, latin1(command.txnId), command.commits ? ONE : ZERO];
+    case 'inquire':
+    case 'release':
+      return [encodeName(command.kind), latin1(command.txnId)];
+    case 'forgetParts':
+      return [encodeName('done'), ...command.txnIds.map(latin1)];
+    case 'listParts':
+      return [encodeName('parts')];
+    case 'grant': {
+      const { txnId, startedAtMs, isAlone, countsKeys, heads, keys } = command;
+      const args = [txnId, String(startedAtMs), String(Number(isAlone) + 2 * Number(countsKeys))];
+      return [encodeName('grant'), ...args.map(latin1), encodeList(heads), encodeList(keys)];
+    }
+    case 'fetch':
+      return [encodeName('fetch'), latin1(command.txnId), ...[command.heads, command.keys, command.pages].map(encodeList)];
+    case 'fetchNames': {
+      const { from, to, count, isBackwards } = command.range;
+      const args = [command.txnId, formatScanPosition(from), String(isBackwards ? -count : count)];
+      return [encodeName('list'), ...(to === undefined ? args : [...args, formatScanPosition(to)]).map(latin1)];
+    }
+    case 'checkWatch':
+      return [encodeName('watched'), latin1(command.txnId), latin1(command.token), ...command.keys];
+    case 'track':
+      return [encodeName('track'), latin1(String(command.nodeId)), ...command.keys];
+    default:
+      return encodeOtherCommand(command);
+  }
+}
+
+function encodeOtherCommand(
+  command: Exclude<InternalCommand, GrantControlCommand | TxnReadCommand | TxnLogCommand>,
+): Argv {
   switch (command.kind) {
     case 'lock': {
       const args = [command.txnId, encodeLockOptions(command)].map(latin1);
@@ -83,7 +137,7 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
         ...command.readSets.flatMap(({ readVersion, keys }) => [latin1(readVersion), encodeList(keys)]),
       ];
     case 'listKeys': {
-      const from = typeof command.from === 'number' ? String(command.from) : `=${command.from}`;
+      const from = formatScanPosition(command.from);
       const args = [command.txnId ?? '', from, String(command.count), String(command.holdWritesMs)];
       return [encodeName('names'), ...args.map(latin1)];
     }
@@ -155,6 +209,32 @@ export function decodeInternalCommand(argv: Argv): InternalCommand {
 
 const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new Map(
   Object.entries({
+    part: (input): InternalCommand => {
+      const [txnId, groupIds] = [input.text(), new ByteReader(input.next())];
+      return { kind: 'part', txnId, groupIds: decodeList(groupIds, () => groupIds.varint()), changes: input.next() };
+    },
+    resolve: (input): InternalCommand => ({ kind: 'resolve', txnId: input.text(), commits: input.text() === '1' }),
+    inquire: (input): InternalCommand => ({ kind: 'inquire', txnId: input.text() }),
+    release: (input): InternalCommand => ({ kind: 'release', txnId: input.text() }),
+    done: (input): InternalCommand => ({ kind: 'forgetParts', txnIds: input.remaining().map(toLatin1) }),
+    parts: (): InternalCommand => ({ kind: 'listParts' }),
+    grant: (input): InternalCommand => {
+      const [txnId, startedAtMs, options] = [input.text(), input.number(), input.number()];
+      const [isAlone, countsKeys] = [(options & 1) !== 0, (options & 2) !== 0];
+      return { kind: 'grant', txnId, startedAtMs, isAlone, countsKeys, heads: input.list(), keys: input.list() };
+    },
+    fetch: (input): InternalCommand => {
+      return { kind: 'fetch', txnId: input.text(), heads: input.list(), keys: input.list(), pages: input.list() };
+    },
+    list: (input): InternalCommand => {
+      const [txnId, from, count] = [input.text(), parseScanPosition(input.text()), Number(input.text())];
+      const to = input.hasMore ? parseScanPosition(input.text()) : undefined;
+      return { kind: 'fetchNames', txnId, range: { from, to, count: Math.abs(count), isBackwards: count < 0 } };
+    },
+    watched: (input): InternalCommand => {
+      return { kind: 'checkWatch', txnId: input.text(), token: input.text(), keys: input.remaining() };
+    },
+    track: (input): InternalCommand => ({ kind: 'track', nodeId: input.number(), keys: input.remaining() }),
     lock: decodeLockCommand,
     load: decodeLoadCommand,
     rows: (input): InternalCommand => {
@@ -271,6 +351,16 @@ function decodeMetadataTxn(arg: Buffer): MetadataTxn {
   } catch (error) {
     throw new FormatError(`invalid metadata transaction: ${(error as Error).message}`);
   }
+}
+
+function encodeGroupIds(groupIds: readonly number[]): Buffer {
+  const out = new ByteWriter(2 * groupIds.length + 8).varint(groupIds.length);
+  for (const groupId of groupIds) out.varint(groupId);
+  return out.finish();
+}
+
+function formatScanPosition(position: ScanPosition): string {
+  return typeof position === 'number' ? String(position) : `=${position}`;
 }
 
 function parseScanPosition(text: string): ScanPosition {

@@ -9,11 +9,6 @@
  * hash slot, or the key itself in a table that is partitioned by key range. Each slot (a shard) owns one
  * `Interval` of positions.
  *
- * A *cross-slot transaction* is a command, script or MULTI block whose keys span several slots. Its
- * *coordinator* is the slot whose leader runs the protocol and whose log commits it. A *write set* is the
- * transaction's encoded changes to the keys of one slot. A *read version* identifies a point in time at a
- * leader, so that a later command can check whether keys have changed since then.
- *
  * `commands/core/internal-commands.ts` executes these commands, and `slot/model/internal-command-codec.ts`
  * encodes them.
  */
@@ -25,16 +20,90 @@ import { toKeyName } from './key-encoding.js';
 import type { KeyLockSet, LockMode } from './lock-table.js';
 import type { Interval } from './position.js';
 import type { MergeTarget, NewSlot } from './range-records.js';
-import type { ScanPosition } from './txn.js';
+import type { ScanPosition, ScanRange } from './txn.js';
 
 export type InternalCommand =
-  TxnCommand | AdminCommand | MetadataCommand | DigestCommand | EvictCommand | IndexCommand | LoadCommand;
+  | GrantControlCommand
+  | TxnReadCommand
+  | TxnLogCommand
+  | TwoPhaseCommand
+  | AdminCommand
+  | MetadataCommand
+  | DigestCommand
+  | EvictCommand
+  | IndexCommand
+  | LoadCommand;
+
+/** The commands of a transaction that change only the leader's memory (`slot/txn/grants.ts`). */
+export type GrantControlCommand =
+  | GrantCommand
+  | { readonly kind: 'release'; readonly txnId: string }
+  /** Registers keys for the client-side caching of a node's clients. */
+  | { readonly kind: 'track'; readonly nodeId: number; readonly keys: readonly Buffer[] };
+
+/** Waits for the slot's grant, and then replies like a `fetch` of the keys. */
+export interface GrantCommand extends Pick<FetchCommand, 'txnId' | 'heads' | 'keys'> {
+  readonly kind: 'grant';
+  /** The transaction's age, which its retries keep. */
+  readonly startedAtMs: number;
+  /** True if the transaction neither holds nor requests another grant, so that it may wait for anyone. */
+  readonly isAlone: boolean;
+  /** If set, expired keys are removed first. */
+  readonly countsKeys: boolean;
+}
+
+/** All but `listParts` fail unless the transaction holds the grant. They also return expired keys. */
+export type TxnReadCommand =
+  | FetchCommand
+  | { readonly kind: 'fetchNames'; readonly txnId: string; readonly range: ScanRange }
+  | { readonly kind: 'checkWatch'; readonly txnId: string; readonly token: string; readonly keys: readonly Buffer[] }
+  /** Lists the transactions that have an unresolved part. */
+  | { readonly kind: 'listParts' };
+
+/** Without keys or pages, it only confirms the grant. */
+export interface FetchCommand {
+  readonly kind: 'fetch';
+  readonly txnId: string;
+  /** The keys whose values are not needed. */
+  readonly heads: readonly Buffer[];
+  readonly keys: readonly Buffer[];
+  /** The rows of pages. */
+  readonly pages: readonly Buffer[];
+}
+
+export type TxnLogCommand =
+  | PartCommand
+  | ResolveCommand
+  /** Replies with one of `PART_STATES`. It revokes the grant, so a transaction that has no part here never will. */
+  | { readonly kind: 'inquire'; readonly txnId: string }
+  /** Deletes the records of committed transactions that all slots have resolved. */
+  | { readonly kind: 'forgetParts'; readonly txnIds: readonly string[] };
+
+export const PART_STATES = { none: 0, unresolved: 1, committed: 2 } as const;
 
 /**
- * The commands of a cross-slot transaction. `txnId` starts with the Raft group id of the transaction's
- * coordinator.
+ * A transaction's changes to this slot (`slot/txn/part.ts`). The only part of a transaction takes effect at once. Any
+ * other locks its keys until it is resolved. The transaction is committed once all of `groupIds` have their parts.
  */
-export type TxnCommand =
+export interface PartCommand {
+  readonly kind: 'part';
+  readonly txnId: string;
+  readonly groupIds: readonly number[];
+  readonly changes: Buffer;
+}
+
+export interface ResolveCommand {
+  readonly kind: 'resolve';
+  readonly txnId: string;
+  readonly commits: boolean;
+}
+
+/**
+ * The two-phase commit of feature levels up to 8, for stored logs and mixed clusters (`node/mixed-cluster/`).
+ * `txnId` starts with the group id of the *coordinator*, the slot whose log commits the transaction. A *read version*
+ * identifies a point in time at a leader, so that a later command can check whether keys have changed since then.
+ */
+export type TwoPhaseCommand =
   | LockCommand
   /**
    * Reads rows of keys that the transaction has locked. Without a `txnId`, it can read the record of any key.
@@ -236,7 +305,7 @@ export function parseLoadStep(name: string): LoadCommand['step'] {
 const EMPTY_WRITE_SET = Buffer.alloc(0);
 
 /** Returns the command that releases a transaction's locks in a slot without changing any key. */
-export function releaseLocksCommand(txnId: string): TxnCommand {
+export function releaseLocksCommand(txnId: string): TwoPhaseCommand {
   return { kind: 'finish', txnId, writeSet: EMPTY_WRITE_SET };
 }
 
@@ -261,6 +330,8 @@ export function keysOfInternalCommand(command: InternalCommand): readonly Buffer
 }
 
 const NO_KEYS: readonly Buffer[] = [];
+/** About the smallest size of one key's change in a part. */
+const BYTES_PER_CHANGE = 32;
 
 export function lockSetOf({ exclusive, shared }: LockCommand): KeyLockSet {
   const lock = new Map<string, LockMode>();
@@ -274,6 +345,7 @@ export function lockSetOf({ exclusive, shared }: LockCommand): KeyLockSet {
  * that it changes.
  */
 export function weightOfInternalCommand(command: InternalCommand): number {
+  if (command.kind === 'part') return Math.ceil(command.changes.length / BYTES_PER_CHANGE);
   if (command.kind === 'finish') return writeSetKeyCount(command.writeSet);
   return command.kind === 'commit'
     ? writeSetKeyCount(command.writeSet) + command.participants.length
@@ -305,15 +377,29 @@ export function leavesTxnState({ kind }: InternalCommand): boolean {
 export function coversWholeSlot(command: InternalCommand): boolean {
   const { kind } = command;
   if (kind === 'load') return command.keys.length === 0;
-  return kind === 'listKeys' || kind === 'compareSlot' || kind === 'search' || kind === 'index';
+  return kind === 'grant' || kind === 'listKeys' || kind === 'compareSlot' || kind === 'search' || kind === 'index';
 }
 
-/** Returns true for the steps that prepare, commit and resolve a transaction. `forget` only cleans up. */
-export function isTwoPhaseCommitStep({ kind }: InternalCommand): boolean {
-  return kind === 'lock' || kind === 'commit' || kind === 'finish';
+/** Returns true if other slots act on the command's result, so that even an async group must not lose it. */
+export function decidesCrossSlotTxn(command: InternalCommand): boolean {
+  const { kind } = command;
+  if (kind === 'part') return command.groupIds.length > 1;
+  return kind === 'lock' || kind === 'inquire' || releasedTxnId(command) !== undefined;
 }
 
 /** Returns the id of the transaction whose locks this command releases, if any. */
 export function releasedTxnId(command: InternalCommand): string | undefined {
-  return command.kind === 'commit' || command.kind === 'finish' ? command.txnId : undefined;
+  const { kind } = command;
+  return kind === 'resolve' || kind === 'commit' || kind === 'finish' ? command.txnId : undefined;
+}
+
+/** Returns true for the part of a transaction that has no other, which takes effect at once. */
+export function isOnlyPart(command: InternalCommand): command is PartCommand {
+  return command.kind === 'part' && command.groupIds.length === 1;
+}
+
+/** Returns true for the commands that complete a transaction, for which others may be waiting. */
+export function completesTxn(command: InternalCommand): boolean {
+  const { kind } = command;
+  return kind === 'part' || kind === 'inquire' || releasedTxnId(command) !== undefined;
 }

@@ -9,6 +9,9 @@ export type LockMode = 'shared' | 'exclusive';
 /** The keys that one owner has locked: a map from key name to lock mode. */
 export type KeyLockSet = ReadonlyMap<string, LockMode>;
 
+/** Stands for all keys of a slot. No key has this name, because names are latin1. */
+export const EVERY_KEY = '\u{100}';
+
 export class LockTable<Owner> {
   private readonly locks = new Map<Owner, KeyLockSet>();
   /**
@@ -44,6 +47,15 @@ export class LockTable<Owner> {
    * true are ignored.
    */
   hasConflict(name: string, mode: LockMode, isExempt: (owner: Owner) => boolean = () => false): boolean {
+    return this.hasOwnConflict(name, mode, isExempt) || this.hasOwnConflict(EVERY_KEY, mode, isExempt);
+  }
+
+  /** Returns true if a lock names this key. */
+  has(name: string): boolean {
+    return this.owners.has(name);
+  }
+
+  private hasOwnConflict(name: string, mode: LockMode, isExempt: (owner: Owner) => boolean): boolean {
     const current = this.owners.get(name);
     if (current === undefined) return false;
     if (!(current instanceof Holders))

@@ -35,7 +35,10 @@ interface Call extends Flagged {
  * for a cross-slot transaction, a split or a merge. Any other body holds client commands.
  */
 export function bodyToCommands(body: RequestBody): readonly Argv[] {
-  if (body.kind === 'step') return [encodeInternalCommand(body.command)];
+  if (body.kind === 'step') {
+    body.encoded ??= [encodeInternalCommand(body.command)];
+    return body.encoded;
+  }
   const { commands, users, flags } = body;
   if (users === undefined && flags === undefined) return commands;
   return commands.map((argv, at) => encodeCall({ argv, user: users?.[at], flags }));

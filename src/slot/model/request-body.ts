@@ -28,6 +28,8 @@ export interface CommandBatch extends Flagged {
 export interface InternalBatch {
   readonly kind: 'step';
   readonly command: InternalCommand;
+  /** Cached by `bodyToCommands`, which runs several times for each entry. */
+  encoded?: readonly Argv[];
   readonly watched?: readonly WatchedKeys[];
 }
 

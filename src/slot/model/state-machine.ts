@@ -60,6 +60,8 @@ export interface StateMachine<R> {
    * such a command as a read, and logs it only if an element is available.
    */
   readonly blocking?: BlockingRules<R>;
+  /** The reply to an internal command that the slot runs itself. */
+  readonly okReply?: R;
   /** The reply to a logged write that was skipped because the only copy of its key is corrupt. */
   readonly corruptReply?: R;
   /** Computes the entries of secondary indexes. */

@@ -1,8 +1,8 @@
 /**
  * The storage API for command handlers, the functions that implement Redis commands. A `View` gives read
  * access to one slot (a shard with its own Raft group), and a `Txn` adds writes. `Txn` is a local storage
- * transaction. A *cross-slot transaction* is a different thing: a two-phase commit for a command whose keys
- * span several slots.
+ * transaction. A *cross-slot transaction* is a different thing, whose keys span several slots
+ * (docs/internals/transactions.md).
  *
  * Both interfaces are synchronous, although the data may be on disk. Accessing data that is not in memory
  * throws `PageFault`. The slot then discards the changes of that attempt, loads the missing data, and runs
@@ -231,6 +231,8 @@ export interface View {
    * row of a stream, and `names` are engine keys without the replica's prefix.
    */
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];
+  /** Returns undefined unless the transaction holds the slot's grant. From then on, this view shows expired keys too. */
+  openGrant(txnId: string): GrantedSlot | undefined;
   /**
    * Reads an *internal record*: a replicated bookkeeping value, such as a lock, that clients cannot see
    * (`slot/model/internal-records.ts`). Never throws `PageFault`.
@@ -250,6 +252,19 @@ export interface View {
   restoreAccess?(key: Buffer, access: Partial<KeyAccess>): void;
   /** The result of the `task` that an earlier attempt of this read requested. */
   readonly taskResult?: unknown;
+}
+
+/** What a transaction on another node needs to know about a slot whose grant it holds (`slot/txn/grants.ts`). */
+export interface GrantedSlot {
+  /** The timestamp of the last entry. */
+  readonly stampMs: number;
+  readonly keyCount: number;
+  readonly hasLocks: boolean;
+  readonly isLocked: (name: string) => boolean;
+  /** Returns true if no key has changed since WATCH returned the token. */
+  isUntouched(names: readonly string[], token: string): boolean;
+  /** If the head is enough, the value of a string is left out. */
+  encodedRecord(key: Buffer, isHeadEnough: boolean): Buffer | undefined;
 }
 
 /**
@@ -294,6 +309,13 @@ export interface Txn extends View {
    * (`slot/state/write-set.ts`).
    */
   applyWriteSet(writeSet: Buffer): void;
+  /** Calls `run` at the time at which a transaction first ran its changes, and drops the notices that it publishes. */
+  replayAt(timeMs: number, run: () => void): void;
+  /**
+   * Runs a command that accesses only this key. Only a transaction that logs its changes implements this, because it
+   * may log the command instead of the key's rows (`node/txn/table-txn.ts`).
+   */
+  runEffect?<Result>(key: Buffer, argv: readonly Buffer[], run: () => Result): Result;
   /** Sets an internal record, or deletes it if `value` is undefined. */
   putInternal(name: string, value: Buffer | undefined): void;
   savepoint(): Savepoint;

@@ -9,10 +9,9 @@
  * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
  *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
  * - A request whose keys nothing else checks against the locks (`hasUncheckedKeys`) waits like FLUSHDB.
+ * - All writes wait while a transaction holds or awaits the slot's grant (`slot/txn/grants.ts`).
  *
- * A cross-slot transaction has keys in several slots (shards), and locks and releases them through each
- * slot's Raft log. It sends *internal commands* for that, in request bodies of kind `'step'`. A session is
- * one client connection.
+ * Locks are taken by the parts of cross-slot transactions and, in a mixed cluster, by `lock` commands.
  *
  * A session's requests stay in order, and a lock request does not overtake an earlier request that waits for
  * the same keys. A request is rejected at its deadline, because the transaction that holds its keys may be
@@ -23,9 +22,11 @@ import type { Timer } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
 import { Queue } from '../../util/queue.js';
 import {
+  completesTxn,
   type InternalCommand,
   type LockCommand,
   lockSetOf,
+  type PartCommand,
   releasedTxnId,
 } from '../model/internal-commands.js';
 import { toKeyName } from '../model/key-encoding.js';
@@ -37,7 +38,9 @@ import {
   type RequestBody,
 } from '../model/request-body.js';
 import type { StateMachine } from '../model/state-machine.js';
+import { Grants } from '../txn/grants.js';
 import type { KeyLocks } from '../txn/key-locks.js';
+import { locksOfChanges } from '../txn/part.js';
 import type { PendingRequest, PendingWrite } from './pending-request.js';
 import type { RejectionReason, SlotRequest } from './request.js';
 import type { ServedSlot } from './served-slot.js';
@@ -69,6 +72,8 @@ const TIMEOUT_CHECK_MS = 10;
 export interface LockQueueListener<R> {
   /** Called when no lock blocks the request any longer. */
   onLocksCleared(pending: PendingRequest<R>): void;
+  /** The number of writes that have passed this queue and are not logged yet. */
+  readonly queuedCount: number;
 }
 
 export class LockQueue<R> {
@@ -104,6 +109,7 @@ export class LockQueue<R> {
   private readonly reservingReads = new WeakSet<SlotRequest<R>>();
   private isCheckDeferred = false;
   private timer: Timer | undefined;
+  readonly grants: Grants<R>;
   private readonly locks: KeyLocks;
   private readonly stateMachine: StateMachine<R>;
 
@@ -113,11 +119,29 @@ export class LockQueue<R> {
   ) {
     this.locks = slot.state.locks;
     this.stateMachine = slot.stateMachine;
+    this.grants = new Grants(slot, this, admission);
+  }
+
+  /** Passes a part on to admission, and ends its grant. The writes that have waited for the grant follow it. */
+  addPart(write: PendingWrite<R>, part: PartCommand): void {
+    if (this.locks.grantee !== part.txnId) return write.complete({ kind: 'rejected', reason: 'timeout' });
+    write.followsIndex = this.slot.applier.index;
+    if (part.groupIds.length > 1) this.lockUntilLogged(write, part, locksOfChanges(part.changes));
+    this.admission.onLocksCleared(write);
+    this.grants.revoke();
+  }
+
+  private lockUntilLogged(pending: PendingRequest<R>, command: InternalCommand, lock: KeyLockSet): void {
+    this.locks.addPending(command, lock);
+    pending.request = withCompletionHook(pending.request, (isRejected) => {
+      this.locks.removePending(command);
+      if (isRejected) this.recheck();
+    });
   }
 
   /** Passes the request on to admission, now or later, or rejects it. */
   add(pending: PendingRequest<R>): void {
-    this.pauseWritesIfRequested(pending.request.body);
+    this.onArrival(pending.request.body);
     const entry = this.createEntry(pending);
     if (this.unchecked.length === 0) return this.check(entry);
     // A reply sent during `checkAll` has triggered the session's next request, which must stay behind the
@@ -177,7 +201,7 @@ export class LockQueue<R> {
    * The checks run in this order:
    *
    * 1. Only follower reads pass until a new leader has applied the entries of earlier terms.
-   * 2. Internal commands other than `lock` and `readKeys` always pass.
+   * 2. A write waits for a grant. Apart from that, internal commands other than `lock` and `readKeys` always pass.
    * 3. A request waits behind any waiting request of its session.
    * 4. A transaction gets no first lock here while a split, a merge or a backward step of the slot's clock is
    *    pending. If it has a lock, its request for no further keys passes.
@@ -189,6 +213,7 @@ export class LockQueue<R> {
     const { body, kind, session, allowFollowerRead } = entry.pending.request;
     if (!allowFollowerRead && !this.slot.isLeaderUpToDate) return false;
     entry.newestLock ??= this.locks.newestOrdinal;
+    if (kind === 'write' && this.waitsForGrant(body)) return false;
     if (lockRequest === undefined && ignoresLocks(body)) return true;
     if (this.sessions.has(session)) return false;
     if (lockRequest !== undefined) {
@@ -202,6 +227,10 @@ export class LockQueue<R> {
     return !this.isWriteBlocked(body, lockRequest, ignoreReleasing);
   }
 
+  private waitsForGrant(body: RequestBody): boolean {
+    return this.grants.blocksWrites && !(body.kind === 'step' && completesTxn(body.command));
+  }
+
   /**
    * Passes a request on to admission. A lock or release is tracked as pending from now until it completes.
    */
@@ -209,13 +238,8 @@ export class LockQueue<R> {
     const { pending, lockRequest } = entry;
     const { request } = pending;
     const txnId = this.txnReleasedBy(request.body);
-    if (lockRequest !== undefined) {
-      this.locks.addPending(lockRequest.command, lockRequest.lock);
-      pending.request = withCompletionHook(request, (isRejected) => {
-        this.locks.removePending(lockRequest.command);
-        if (isRejected) this.recheck();
-      });
-    } else if (txnId !== undefined) {
+    if (lockRequest !== undefined) this.lockUntilLogged(pending, lockRequest.command, lockRequest.lock);
+    else if (txnId !== undefined) {
       this.locks.releasing.add(txnId);
       pending.request = withCompletionHook(request, (isRejected) => {
         this.locks.releasing.delete(txnId);
@@ -251,7 +275,7 @@ export class LockQueue<R> {
 
   /** Returns true if a read that arrives now may bypass this queue. */
   canBypass(session: string, body: RequestBody): boolean {
-    this.pauseWritesIfRequested(body);
+    this.onArrival(body);
     if (isSearch(body) && !this.locks.hasNoLockHolders) return false;
     if (this.size === 0 && this.locks.isEmpty && !this.isClosed) return this.slot.isLeaderUpToDate;
     if (this.sessions.has(session)) return false;
@@ -279,7 +303,7 @@ export class LockQueue<R> {
    */
   blocksHeldRequest({ body, kind }: SlotRequest<R>): boolean {
     if (kind === 'read') return this.isReadBlocked(body, this.locks.newestOrdinal);
-    return body.kind !== 'step' && this.isWriteBlocked(body, undefined);
+    return body.kind !== 'step' && (this.grants.blocksWrites || this.isWriteBlocked(body, undefined));
   }
 
   /**
@@ -303,11 +327,21 @@ export class LockQueue<R> {
   }
 
   /**
-   * Returns true if this request would release a transaction's locks without waiting. Returns false on a new
+   * Returns true if this request would release a transaction's locks or grant without waiting. Returns false on a new
    * leader that is not up to date, where the command and each of its retries would wait in this queue.
    */
-  releasesLocks(body: RequestBody): boolean {
-    return this.slot.isLeaderUpToDate && this.txnReleasedBy(body) !== undefined;
+  unblocksOthers(body: RequestBody): boolean {
+    return this.slot.isLeaderUpToDate && (this.isOfGrantee(body) || this.txnReleasedBy(body) !== undefined);
+  }
+
+  private isOfGrantee(body: RequestBody): boolean {
+    const { grantee } = this.locks;
+    return grantee !== undefined && body.kind === 'step' && 'txnId' in body.command && body.command.txnId === grantee;
+  }
+
+  private onArrival(body: RequestBody): void {
+    if (this.isOfGrantee(body)) this.grants.renew();
+    this.pauseWritesIfRequested(body);
   }
 
   /**
@@ -338,6 +372,7 @@ export class LockQueue<R> {
     const all = [...this.takeWaiting(() => true), ...this.unchecked];
     this.unchecked.clear();
     this.size = 0;
+    this.grants.rejectAll(reason);
     for (const entry of all) reject(entry, reason);
   }
 
@@ -365,9 +400,7 @@ export class LockQueue<R> {
     const released = releasedTxnId(command);
     if (released !== undefined) this.locks.onLogged(released, undefined);
     if (released !== undefined && released === this.pause?.txnId) this.pause = undefined;
-    if (command.kind !== 'lock') return;
-    this.locks.onLogged(command.txnId, lockSetOf(command));
-    this.locks.removePending(command);
+    if (command.kind === 'lock' || command.kind === 'part') this.locks.onPendingLogged(command.txnId, command);
   }
 
   /**
@@ -375,6 +408,7 @@ export class LockQueue<R> {
    * running.
    */
   checkAll(): void {
+    if (this.size === 0) return;
     const isRunning = this.unchecked.length > 0;
     this.unchecked = new Queue([...this.takeWaiting(() => true), ...this.unchecked]);
     if (isRunning) return;

@@ -115,6 +115,8 @@ export class PendingWrite<R> extends BasePendingRequest<R> {
   watchExpiresAtMs: number | undefined;
   /** The watched keys, for as long as their check depends on earlier writes (`slot/requests/watch-check.ts`). */
   undecidedWatch: readonly WatchedKeys[] | undefined;
+  /** Set for a transaction's part, which is rejected unless it directly follows the entry with this index. */
+  followsIndex: number | undefined;
 }
 
 export class PendingRead<R> extends BasePendingRequest<R> {

@@ -69,6 +69,11 @@ export class Proposals<R> implements ClockEntryProposer {
     return this.requests.queuedCount > 0 || this.needsClockEntry;
   }
 
+  /** True from a grant until its part is proposed. */
+  get hasRunningTxn(): boolean {
+    return this.slot.state.locks.grantee !== undefined || this.requests.firstQueued?.followsIndex !== undefined;
+  }
+
   requestClockEntry(): void {
     this.needsClockEntry = true;
   }
@@ -106,6 +111,7 @@ export class Proposals<R> implements ClockEntryProposer {
   }
 
   proposeAll(): void {
+    if (this.slot.state.locks.grantee !== undefined || !this.proposePart()) return;
     if (this.sweepIndex === Number.POSITIVE_INFINITY && !this.propose([])) return;
     this.awaitsApply = false;
     while (this.requests.queuedCount > 0 && this.throttle.admits()) {
@@ -115,6 +121,15 @@ export class Proposals<R> implements ClockEntryProposer {
     }
     // Reads may be waiting for this entry, so it is not throttled.
     if (this.needsClockEntry) this.propose([]);
+  }
+
+  /** No entry may come between a part and the state that its transaction has read. Returns false if one has to wait. */
+  private proposePart(): boolean {
+    const followsIndex = this.requests.firstQueued?.followsIndex;
+    if (followsIndex === undefined) return true;
+    if (followsIndex === this.slot.raft.lastIndex) return this.throttle.admits() && this.propose(this.takeBatch());
+    this.requests.rejectWrites(this.requests.takeQueued((_write, position) => position === 0), 'timeout');
+    return true;
   }
 
   private takeBatch(): PendingWrite<R>[] {
@@ -177,7 +192,8 @@ export class Proposals<R> implements ClockEntryProposer {
       receiptsFor(writes),
     );
     if (result.kind === 'accepted') {
-      this.needsClockEntry = false;
+      // The entry of a part removes no expired keys.
+      this.needsClockEntry &&= writes[0]?.followsIndex !== undefined;
       this.newestIndex = result.index;
       if (batch.length === 0) this.sweepIndex = result.index;
       if (writes.length === 0) return true;
@@ -217,9 +233,10 @@ export class Proposals<R> implements ClockEntryProposer {
 
   /**
    * Proposes an entry that contains only this internal command, for which no request is waiting. Returns
-   * false if Raft rejects it, or slot time is being set back.
+   * false if Raft rejects it, slot time is being set back, or the entry would abort a transaction.
    */
   proposeInternal(command: InternalCommand): boolean {
+    if (this.hasRunningTxn) return false;
     // Until the step is applied, the clock still gives the old time, which would undo the step.
     if (this.stepBackIndex > this.slot.applier.index) return false;
     const result = this.append(this.slot.clock.nextStamp(), [internalBatch(command)]);

@@ -114,6 +114,7 @@ export class RequestTracker<R> {
   queueWrite(write: PendingWrite<R>, goesAhead = false): void {
     write.transitionTo('queued');
     write.writesBefore = write.sessionOrder.writesQueued++;
+    if (write.followsIndex !== undefined) return void this.queued.unshift(write);
     if (!goesAhead) return void this.queued.push(write);
     const staysAhead = ({ sessionOrder, request, watchExpiresAtMs }: PendingWrite<R>): boolean =>
       sessionOrder === write.sessionOrder || request.body.kind === 'step' || watchExpiresAtMs !== undefined;
@@ -122,6 +123,10 @@ export class RequestTracker<R> {
 
   get queuedCount(): number {
     return this.queued.length;
+  }
+
+  get firstQueued(): PendingWrite<R> | undefined {
+    return this.queued[0];
   }
 
   get loggedEntries(): number {

@@ -70,7 +70,10 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
    * being rejected, because unapplied entries may still change the range.
    */
   readonly splitMerge: IndexedSlot['splitMerge'] & { holdOutOfRangeRequests(): boolean };
-  readonly serving: IndexedSlot['serving'] & { readonly activeExpiry: ActiveExpiry };
+  readonly serving: IndexedSlot['serving'] & {
+    readonly activeExpiry: ActiveExpiry;
+    readonly proposals: { readonly hasWork: boolean };
+  };
   readonly isLeader: boolean;
   /**
    * True if this replica is the leader and has applied all entries of earlier terms. Only then does it know

@@ -11,6 +11,7 @@
  * field is detected there too, using the entry's timestamp.
  */
 import { minOf } from '../../util/lists.js';
+import { isOnlyPart } from '../model/internal-commands.js';
 import { toKeyName } from '../model/key-encoding.js';
 import {
   hasKeylessCommand,
@@ -42,10 +43,9 @@ export function checkWatchedKeys(
   const isWatched = (key: Buffer): boolean => watchedNames.has(toKeyName(key));
   let isUndecided = false;
   for (const body of pending) {
-    // A `'step'` body is an internal command, such as the commit of a cross-slot transaction. Such a
-    // transaction locks the keys that it changes. If they included a watched key, this request would still be
-    // waiting for the lock. Evictions take no locks.
-    if (body.kind === 'step' && body.command.kind !== 'evict') continue;
+    // A cross-slot transaction locks the keys that it changes. If they included a watched key, this request would
+    // still be waiting for the lock. Evictions and the only part of a transaction take no locks.
+    if (body.kind === 'step' && body.command.kind !== 'evict' && !isOnlyPart(body.command)) continue;
     if (mayWriteAnyKey(body, stateMachine)) isUndecided = true;
     else if (keysOfBody(body, stateMachine).some(isWatched)) {
       const isRead =

@@ -109,6 +109,8 @@ export class SlotState {
   readonly cachedRecords: RecordCache;
   /** The keys that expire next: the in-memory part of the expiry index. */
   expiry: ExpiryWindow;
+  /** The entries that were taken out of `expiry` because their keys are locked. */
+  private lockedExpiries: ExpiryEntry[] = [];
   /** False until some key of this replica has had an expiry. `expiry` is empty until then. */
   usesExpiry = false;
   /** The internal records: replicated bookkeeping, such as locks, that clients cannot see. */
@@ -368,6 +370,7 @@ export class SlotState {
     this.clearCaches(true);
     this.keys = 0;
     this.expiry.clear();
+    this.lockedExpiries = [];
     this.longestLived.clear();
     this.usage?.onCleared();
     // The internal records survive, but the engine has no rows under the new id yet.
@@ -376,14 +379,22 @@ export class SlotState {
 
   /**
    * Checks whether an expiry index entry still matches its key. The entry of a locked key counts as stale,
-   * and is added again when the lock is released.
+   * and is added again when a lock is released.
    */
-  classifyExpiry = ({ name, expireAtMs }: ExpiryEntry): ExpiryStatus => {
-    if (this.locks.isHeld(name)) return 'stale';
+  classifyExpiry = (entry: ExpiryEntry): ExpiryStatus => {
+    const { name, expireAtMs } = entry;
+    if (this.locks.isHeld(name)) {
+      this.lockedExpiries.push(entry);
+      return 'stale';
+    }
     const cached = this.lookUp(name);
     if (typeof cached !== 'object') return cached === 'absent' ? 'stale' : 'unknown';
     return nextExpiryOf(cached.record) === expireAtMs ? 'due' : 'stale';
   };
+
+  onLocksReleased(): void {
+    if (this.lockedExpiries.length > 0) for (const entry of this.lockedExpiries.splice(0)) this.expiry.add(entry);
+  }
 
   /** Loads the records of those keys that are not cached. */
   load(keys: readonly Buffer[]): Promise<void> {
@@ -494,6 +505,7 @@ export class SlotState {
 
   private setResident({ expiry, internal }: ResidentState): void {
     this.expiry = expiry;
+    this.lockedExpiries = [];
     this.usesExpiry ||= expiry.nextMs !== Number.POSITIVE_INFINITY;
     this.internal = internal;
     this.ownership.load(internal);

@@ -19,6 +19,7 @@ import { fromKeyName, toKeyName } from '../model/key-encoding.js';
 import { containsKey, isBefore } from '../model/position.js';
 import {
   CrossSlotAccess,
+  type GrantedSlot,
   type KeyAccess,
   type KeyHead,
   type KeyRecord,
@@ -44,6 +45,7 @@ import {
   toKeyRecord,
 } from './pool/cached-record.js';
 import type { PageId } from './pool/page-pool.js';
+import { encodeRecord, withoutStringValue } from './record-codec.js';
 import type { ScanIndexPage } from './scan/scan-index.js';
 import { type ScanEntry, scanEntryOf } from './scan/scan-index-block.js';
 import type { ReadonlyLoadProgress } from './scan/scan-index-loader.js';
@@ -73,7 +75,7 @@ export abstract class BaseView implements View, PageReader {
    * True inside `dryRun`, where stored keys are treated as absent. A script uses this after a page fault, to
    * continue and discover which other keys it needs.
    */
-  private isDryRun = false;
+  protected isDryRun = false;
 
   constructor(
     protected readonly state: SlotState,
@@ -144,14 +146,20 @@ export abstract class BaseView implements View, PageReader {
 
   scan(scanRange: ScanRange): ScanPage {
     if (this.isDryRun) return { keys: [], next: undefined };
-    const page = this.isCleared ? EMPTY_PAGE : this.state.scanIndex.read(scanRange);
-    if ('missing' in page) throw new PageFault([{ kind: 'range', scanRange: page.missing }]);
+    const page = this.isCleared ? EMPTY_PAGE : this.storedNames(scanRange);
     const overlay = this.overlay();
     return this.buildScanPage(
       overlay === undefined ? page.rows : this.merge(page, scanRange, overlay),
       page.next,
       scanRange,
     );
+  }
+
+  /** Returns a page of the stored keys, including expired ones. */
+  storedNames(scanRange: ScanRange): ScanIndexPage {
+    const page = this.state.scanIndex.read(scanRange);
+    if ('missing' in page) throw new PageFault([{ kind: 'range', scanRange: page.missing }]);
+    return page;
   }
 
   longLivedKey(): Buffer | undefined {
@@ -243,6 +251,10 @@ export abstract class BaseView implements View, PageReader {
     return readRows(this, names);
   }
 
+  openGrant(_txnId: string): GrantedSlot | undefined {
+    return undefined;
+  }
+
   internal(name: string): Buffer | undefined {
     return this.state.internal.get(name);
   }
@@ -289,7 +301,7 @@ export abstract class BaseView implements View, PageReader {
     return this.pageAt(pageId)!;
   }
 
-  private loadOrFault(missing: readonly PageId[]): void {
+  protected loadOrFault(missing: readonly PageId[]): void {
     this.pagesMissed += missing.length;
     const { inlineLoader } = this.state;
     const loaded = inlineLoader?.loadPagesInline(missing, this.pagesMissed, this.progress.restarts) ?? 0;
@@ -346,7 +358,8 @@ export abstract class BaseView implements View, PageReader {
     return (isHeadEnough ? this.state.findHead(name) : this.state.find(name)) === undefined;
   }
 
-  protected storedRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
+  /** Returns the committed record, even if it has expired. */
+  storedRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
     if (this.isDryRun) return undefined;
     const cached =
       (isHeadEnough ? this.state.findHead(name) : this.state.find(name)) ?? this.loadRecordOrFault(key, name);
@@ -477,6 +490,24 @@ export class ReadView extends BaseView {
   size(): number {
     if (!this.state.expiry.hasBacklog && mayHoldExpiredKeys(this.state, this.nowMs)) this.waitForClockEntry();
     return this.state.keys;
+  }
+
+  override openGrant(txnId: string): GrantedSlot | undefined {
+    const { locks, keys, watches } = this.state;
+    if (locks.grantee !== txnId) return undefined;
+    this.nowMs = 0;
+    return {
+      stampMs: this.lastStampMs,
+      keyCount: keys,
+      hasLocks: !locks.hasNoLockHolders,
+      isLocked: (name) => locks.blocksWrite(name),
+      isUntouched: (names, token) => watches.isUntouched(names, token),
+      encodedRecord: (key, isHeadEnough) => {
+        const record = this.storedRecord(key, toKeyName(key), isHeadEnough);
+        if (record === undefined) return undefined;
+        return isHeadEnough ? withoutStringValue(encodeRecord(record)) : encodeRecord(record);
+      },
+    };
   }
 
   protected override overlay(): undefined {

@@ -59,7 +59,6 @@ import {
   expiryOf,
   generationOf,
   headOf,
-  nextExpiryOf,
   recordKind,
   toKeyRecord,
 } from './pool/cached-record.js';
@@ -95,12 +94,12 @@ const SWEEP_PAGE_WRITES = { min: 64, perRecord: 0.25 };
 
 export class WriteTxn extends BaseView implements Txn, PageWriter {
   /** Buffered records by name. An undefined record means that the key was deleted. */
-  private writes = new TxnWrites();
+  protected writes = new TxnWrites();
   private writtenKeys: WrittenKeys | undefined;
   /** Buffered page writes. Allocated lazily, because most commands have none. */
   private pageWrites: TxnPageWrites | undefined;
   /** Buffered writes to internal records. Allocated lazily, because most commands have none. */
-  private internalWrites: TxnWrites<Buffer> | undefined;
+  protected internalWrites: TxnWrites<Buffer> | undefined;
   /**
    * Number of generations that this attempt has created. Only `commit` adds it to the entry's counter, so a
    * retry gets the same ids.
@@ -111,11 +110,11 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   /** True after `clear` (FLUSHALL or FLUSHDB). The committed keys are then invisible to this transaction. */
   private cleared = false;
   /** The names whose writes `clear` has discarded. They still count as changed for WATCH. */
-  private discarded: Set<string> | undefined;
+  protected discarded: Set<string> | undefined;
   /** True after a cross-slot transaction's flush, which deletes the keys one by one instead of clearing the slot. */
   dropsIndexes = false;
   /** The net change in the slot's key count. */
-  private sizeChange = 0;
+  protected sizeChange = 0;
   private cursors: CursorNames | undefined;
 
   constructor(
@@ -175,7 +174,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
       record.kind === 'string' &&
       Buffer.isBuffer(record.value) &&
       record.value.length > this.limits.stringBytesMax;
-    this.writes.set(name, isLong ? { ...record, value: writeLongString(this, key, record.value) } : record);
+    this.write(name, isLong ? { ...record, value: writeLongString(this, key, record.value) } : record);
   }
 
   delete(key: Buffer): boolean {
@@ -187,7 +186,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   /** Counts as a change for WATCH even if the key is absent, as when a transaction has created it and deleted it again. */
   writeDeletion(key: Buffer): void {
-    if (!this.delete(key)) this.writes.set(this.keyName(key), undefined);
+    if (!this.delete(key)) this.write(this.keyName(key), undefined);
   }
 
   copy(from: Buffer, to: Buffer): boolean {
@@ -279,7 +278,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     }
   }
 
-  private committedRecord(name: string): CompactRecord | undefined {
+  protected committedRecord(name: string): CompactRecord | undefined {
     const cached = this.cleared ? undefined : this.state.findHead(name);
     return cached === 'absent' ? undefined : cached?.record;
   }
@@ -394,6 +393,18 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     this.dropsIndexes = applyWriteSet(this, writeSet, this.nowMs).dropsIndexes;
   }
 
+  replayAt(timeMs: number, run: () => void): void {
+    const { nowMs } = this;
+    const noticeCount = this.notices.length;
+    this.nowMs = timeMs;
+    try {
+      run();
+    } finally {
+      this.nowMs = nowMs;
+      this.notices.length = noticeCount;
+    }
+  }
+
   /**
    * Applies the buffered changes to the slot's state. If `touchesWatches` is set, they count as modifications
    * for WATCH.
@@ -414,16 +425,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   private publishInternals(internalWrites: InternalChanges): void {
-    const { internal, locks, expiry, ownership } = this.state;
+    const { internal, locks, ownership } = this.state;
     this.state.publishInternal(internalWrites);
     ownership.applyChanges(internalWrites, internal);
-    // Active expiry skips locked keys, so each key whose lock was just released is added to the expiry index
-    // again. Its record is in memory.
-    for (const name of locks.applyChanges(internalWrites)) {
-      const cached = this.state.lookUp(name);
-      const expireAtMs = typeof cached === 'object' ? nextExpiryOf(cached.record) : undefined;
-      if (expireAtMs !== undefined) expiry.add({ expireAtMs, name });
-    }
+    if (locks.applyChanges(internalWrites)) this.state.onLocksReleased();
   }
 
   /** Returns the names of the generations that the written records refer to. */
@@ -484,7 +489,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   /** Returns true if this transaction created the generation. */
-  private isNew({ index, ordinal }: Generation): boolean {
+  protected isNew({ index, ordinal }: Generation): boolean {
     return index === this.generationCounter.index && ordinal >= this.generationCounter.allocated;
   }
 
@@ -492,7 +497,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return this.liveRecord(key, name, true) !== undefined;
   }
 
-  private liveRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
+  protected liveRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
     const record = this.currentRecord(key, name, isHeadEnough);
     if (!this.isExpired(expiryOf(record))) return record;
     this.onExpiredKey(key);
@@ -507,8 +512,12 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   private remove(name: string): void {
-    this.writes.set(name, undefined);
+    this.write(name, undefined);
     this.sizeChange--;
+  }
+
+  protected write(name: string, record: KeyRecord | undefined): void {
+    this.writes.set(name, record);
   }
 }
 

@@ -1,21 +1,19 @@
 /**
- * The key locks that cross-slot transactions hold in this slot (a shard). Such a transaction uses two-phase
- * commit (docs/internals/transactions.md), and each participant slot acquires its locks in the prepare phase.
- * Until a lock is released, no other request may change its keys, or read the keys that are locked
- * exclusively.
+ * The key locks of a slot (docs/internals/transactions.md). An unresolved part of a cross-slot transaction locks the
+ * keys that it changes exclusively, and those that it has read in shared mode. The two-phase commit of earlier feature
+ * levels has separate lock records.
  *
- * Locks go through the Raft log, so a lock is first *pending* (accepted by the leader), then logged, and then
- * *applied*. Applied locks are stored as internal records (replicated values that clients cannot see) and are
- * identical on every replica. Only the leader tracks the first two stages. It treats a key as locked from the
- * moment it accepts the lock request, and as free once the release is in its log, because every request that
- * it accepts after that is ordered after the release.
+ * A lock is first *pending* (accepted by the leader), then logged, and then *applied*. Applied locks are derived from
+ * internal records, and are identical on every replica. Only the leader tracks the first two stages. It treats a key as
+ * locked from the moment it accepts the part, and as free once the resolution is in its log, because every request
+ * that it accepts after that is ordered after the resolution.
  */
 
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
-import { pushAll } from '../../util/lists.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { decodeList } from '../model/list-codec.js';
-import { type KeyLockSet, type LockMode, LockTable } from '../model/lock-table.js';
+import { EVERY_KEY, type KeyLockSet, type LockMode, LockTable } from '../model/lock-table.js';
+import { decodePartRecord, locksOfChanges, UNRESOLVED_PREFIX } from './part.js';
 
 const PREFIX = 'lock:';
 
@@ -64,7 +62,16 @@ export function mergeLocksInto(held: Map<string, LockMode>, added: KeyLockSet): 
   for (const [name, mode] of added) if (held.get(name) !== 'exclusive') held.set(name, mode);
 }
 
+/** Returns the transaction and its locks if an internal record with this name holds locks. */
+function locksInRecord(name: string, value: Buffer | undefined): [string, KeyLockSet | undefined] | undefined {
+  if (name.startsWith(UNRESOLVED_PREFIX))
+    return [name.slice(UNRESOLVED_PREFIX.length), value && locksOfChanges(decodePartRecord(value).changes)];
+  return name.startsWith(PREFIX) ? [name.slice(PREFIX.length), value && decodeLock(value)] : undefined;
+}
+
 export class KeyLocks {
+  /** The transaction that holds this leader's grant (`slot/txn/grants.ts`). */
+  grantee: string | undefined;
   /** The applied locks, by transaction id. */
   private readonly applied = new LockTable<string>();
   /**
@@ -119,15 +126,20 @@ export class KeyLocks {
     return this.ordinals.has(txnId);
   }
 
-  /** Returns true if an applied lock covers the key. The result is the same on every replica. */
+  /** Returns true if an applied lock names the key. The result is the same on every replica. */
   isHeld(name: string): boolean {
-    return this.applied.hasConflict(name, 'exclusive');
+    return this.applied.has(name);
+  }
+
+  /** Like `isHeld`, but also counts a lock on all keys. */
+  blocksWrite(name: string): boolean {
+    return !this.applied.isEmpty && this.applied.hasConflict(name, 'exclusive');
   }
 
   /** Like `isHeld`, for any key that starts with `prefix`. */
   isPrefixHeld(prefix: string): boolean {
     for (const holder of this.lockHolders)
-      for (const name of this.applied.get(holder)?.keys() ?? []) if (name.startsWith(prefix)) return true;
+      for (const name of this.applied.get(holder)?.keys() ?? []) if (name.startsWith(prefix) || name === EVERY_KEY) return true;
     return false;
   }
 
@@ -167,23 +179,24 @@ export class KeyLocks {
     return false;
   }
 
-  /** Applies an entry's changes to the lock records. Returns the names of the released keys. */
-  applyChanges(changes: InternalChanges): readonly string[] {
-    const releasedKeys: string[] = [];
+  hasLockAfter(ordinal: number): boolean {
+    return this.ordinals.values().some((held) => held > ordinal);
+  }
+
+  /** Applies an entry's changes to the records that hold locks. Returns true if it has released any. */
+  applyChanges(changes: InternalChanges): boolean {
+    const { releaseCount } = this;
     for (const [name, value] of changes) {
-      if (!name.startsWith(PREFIX)) continue;
-      const txnId = name.slice(PREFIX.length);
-      if (value === undefined) pushAll(releasedKeys, this.applied.get(txnId)?.keys() ?? []);
-      this.apply(txnId, value && decodeLock(value));
+      const change = locksInRecord(name, value);
+      if (change !== undefined) this.apply(change[0], change[1]);
     }
-    return releasedKeys;
+    return this.releaseCount > releaseCount;
   }
 
   /** Reloads the locks after the state was replaced. */
   reload(internal: InternalRecords): void {
     for (const txnId of [...this.ordinals.keys()]) this.apply(txnId, undefined);
-    for (const name of internal.namesWithPrefix(PREFIX))
-      this.apply(name.slice(PREFIX.length), decodeLock(internal.get(name)!));
+    this.applyChanges(internal.all);
     this.resetToApplied();
   }
 
@@ -209,6 +222,12 @@ export class KeyLocks {
     this.pending.set(command, undefined);
     this.releaseCount++;
     this.updateIsEmpty();
+  }
+
+  onPendingLogged(txnId: string, command: object): void {
+    const lock = this.pending.get(command);
+    if (lock !== undefined) this.onLogged(txnId, lock);
+    this.removePending(command);
   }
 
   /**

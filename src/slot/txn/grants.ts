@@ -1,0 +1,175 @@
+/**
+ * The leader's side of a *grant*: the lock that a transaction holds on a slot while it runs
+ * (docs/internals/transactions.md). A grant exists only in the leader's memory.
+ *
+ * It is given once the whole log is applied, and nothing is proposed while it is held. The transaction therefore
+ * reads a state that cannot change, not even by expiry, and its part directly follows that state in the log. Reads
+ * continue. Writes wait in the lock queue from the time that a grant is wanted, and take turns with the grants.
+ *
+ * Invariants:
+ * - Any entry, and any change of role, revokes the grant. A part is logged only under the grant of its transaction.
+ * - A transaction that holds other grants waits only for younger ones (wait-die), so there is no deadlock.
+ */
+import type { Timer } from '../../runtime/env.js';
+import type { GrantCommand } from '../model/internal-commands.js';
+import type { Interval } from '../model/position.js';
+import { isExpectedRange } from '../requests/range-check.js';
+import type { RejectionReason } from '../requests/request.js';
+import type { ServedSlot } from '../requests/served-slot.js';
+
+export interface GrantRequest extends Pick<GrantCommand, 'txnId' | 'startedAtMs' | 'isAlone' | 'countsKeys'> {
+  readonly expectedRange: Interval | undefined;
+  /** The transaction's node, or undefined for this one. */
+  readonly from: number | undefined;
+  readonly deadlineMs: number;
+  /** `busy` means that an older transaction is ahead. */
+  done(rejection: RejectionReason | undefined): void;
+}
+
+/** The grant of another node's transaction is revoked if that node sends nothing for this long. */
+export const GRANT_IDLE_MS_MAX = 1000;
+/** A part is normally resolved one round later. After this time, grants no longer wait for it, and only its keys stay locked. */
+const RESOLUTION_WAIT_MS = 200;
+const CHECK_MS = 20;
+
+export interface GrantListener {
+  /** Called when the waiting writes may proceed. */
+  checkAll(): void;
+  readonly isClosed: boolean;
+}
+
+export class Grants<R> {
+  /** True while a grant is held or about to be given. */
+  blocksWrites = false;
+  private holder: GrantRequest | undefined;
+  private usedAtMs = 0;
+  private waiting: GrantRequest[] = [];
+  /** When the first waiting request became the next in line, and the log's last index at that time. */
+  private turn = { startMs: 0, index: 0 };
+  /** The ordinal of the newest lock that grants do not wait for. */
+  private toleratedLock = 0;
+  private timer: Timer | undefined;
+
+  constructor(
+    private readonly slot: ServedSlot<R>,
+    private readonly lockQueue: GrantListener,
+    private readonly writes: { readonly queuedCount: number },
+  ) {}
+
+  /** The outcome may be reported before this returns. */
+  request(request: GrantRequest): void {
+    if (!this.slot.isLeader || this.slot.isClosed) return request.done('notLeader');
+    const mustDie = (other: GrantRequest | undefined): boolean =>
+      other !== undefined && !request.isAlone && !isOlder(request, other);
+    if (mustDie(this.holder) || this.waiting.some(mustDie)) return request.done('busy');
+    this.waiting.push(request);
+    if (!this.blocksWrites) this.startTurn();
+    this.scheduleCheck();
+  }
+
+  /** Returns true if a request would be granted at once. */
+  get isFree(): boolean {
+    return !this.blocksWrites && this.isDrained && !this.slot.serving.proposals.hasWork;
+  }
+
+  /** Postpones the expiry of the grant. */
+  renew(): void {
+    this.usedAtMs = this.slot.env.cachedMonotonicMs();
+  }
+
+  /** Ends the transaction's grant, or its wait for one. */
+  release(txnId: string): void {
+    if (this.holder?.txnId === txnId) this.revoke();
+    else this.reject((request) => request.txnId === txnId, 'timeout');
+  }
+
+  revoke(): void {
+    if (this.holder === undefined) return;
+    this.holder = undefined;
+    this.slot.state.locks.grantee = undefined;
+    this.slot.wakeToPropose();
+    this.endTurn();
+  }
+
+  onNodeDown(nodeId: number): void {
+    this.reject(({ from }) => from === nodeId, 'timeout');
+    if (this.holder?.from === nodeId) this.revoke();
+  }
+
+  rejectAll(reason: RejectionReason): void {
+    if (!this.blocksWrites) return;
+    this.reject(() => true, reason);
+    this.revoke();
+  }
+
+  /** Gives the grant to the next transaction if the slot is ready. */
+  advance(): void {
+    const next = this.waiting[0];
+    if (next === undefined || this.holder !== undefined || !this.isDrained) return;
+    const { state, raft, serving } = this.slot;
+    // An entry that removes expired keys gets one turn, even if more are due.
+    if (serving.proposals.hasWork && raft.lastIndex === this.turn.index) return;
+    const isMoved = state.ownership.mergeTarget !== undefined || !isExpectedRange(state.ownership, next.expectedRange);
+    if (isMoved) return this.reject((request) => request === next, 'moved');
+    this.holder = this.waiting.shift();
+    state.locks.grantee = next.txnId;
+    this.renew();
+    next.done(undefined);
+  }
+
+  private get isDrained(): boolean {
+    const { slot } = this;
+    const { locks } = slot.state;
+    return (
+      slot.applier.index === slot.raft.lastIndex &&
+      this.writes.queuedCount === 0 &&
+      slot.isLeaderUpToDate &&
+      (locks.hasNoLockHolders || !locks.hasLockAfter(this.toleratedLock)) &&
+      slot.mayRead() &&
+      !slot.splitMerge.blocksWrites &&
+      !this.lockQueue.isClosed &&
+      !slot.clock.isAhead
+    );
+  }
+
+  private startTurn(): void {
+    const { env, raft, state, clock, serving } = this.slot;
+    this.blocksWrites = true;
+    this.turn = { startMs: env.cachedMonotonicMs(), index: raft.lastIndex };
+    if (this.waiting[0]!.countsKeys && state.expiry.nextMs <= clock.nowMs()) serving.activeExpiry.requestClockEntry();
+    this.advance();
+  }
+
+  private endTurn(): void {
+    this.blocksWrites = false;
+    this.lockQueue.checkAll();
+    if (this.waiting.length > 0 && !this.blocksWrites) this.startTurn();
+  }
+
+  private reject(predicate: (request: GrantRequest) => boolean, reason: RejectionReason): void {
+    const rejected = this.waiting.filter(predicate);
+    if (rejected.length === 0) return;
+    const hadTurn = this.holder === undefined && rejected[0] === this.waiting[0];
+    this.waiting = this.waiting.filter((request) => !rejected.includes(request));
+    if (hadTurn) this.endTurn();
+    for (const request of rejected) request.done(reason);
+  }
+
+  private scheduleCheck(): void {
+    if (this.waiting.length === 0 && this.holder?.from === undefined) return;
+    this.timer ??= this.slot.env.after(CHECK_MS, () => {
+      this.timer = undefined;
+      const nowMs = this.slot.env.monotonicMs();
+      if (this.holder?.from !== undefined && nowMs - this.usedAtMs > GRANT_IDLE_MS_MAX) this.revoke();
+      this.reject(({ deadlineMs }) => deadlineMs <= nowMs, 'timeout');
+      if (this.waiting.length > 0 && nowMs - this.turn.startMs > RESOLUTION_WAIT_MS)
+        this.toleratedLock = this.slot.state.locks.newestOrdinal;
+      this.advance();
+      this.scheduleCheck();
+    });
+  }
+}
+
+function isOlder(a: GrantRequest, b: GrantRequest): boolean {
+  return a.startedAtMs === b.startedAtMs ? a.txnId < b.txnId : a.startedAtMs < b.startedAtMs;
+}
