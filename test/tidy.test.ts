@@ -32,6 +32,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'slot/txn/key-locks',
     'slot/txn/txn-records',
     'slot/model/internal-commands',
+    'slot/model/state-machine',
     'resp/packer',
     'resp/byte-counter',
     'resp/reply',

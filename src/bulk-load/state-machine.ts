@@ -10,13 +10,20 @@ import { applyLoadStep, readLoadStep } from './steps.js';
 
 export const RESTORING = error('LOADING the table is being restored from a backup');
 
-type Handlers = Pick<StateMachine<Reply>, 'read' | 'apply' | 'readInternal' | 'applyInternal'>;
+type Handlers = Pick<
+  StateMachine<Reply>,
+  'read' | 'apply' | 'applySuspendable' | 'readInternal' | 'applyInternal'
+>;
 
 export function withBulkLoad<Machine extends StateMachine<Reply>>(machine: Machine): Machine {
   const handlers: Handlers = {
     read: (view, argv, ctx) => (isFenced(view) ? RESTORING : machine.read(view, argv, ctx)),
     apply: (txn, argv, ctx) =>
       isFenced(txn) ? { reply: RESTORING, failed: true } : machine.apply(txn, argv, ctx),
+    applySuspendable: (txn, argv, ctx, suspension) =>
+      isFenced(txn)
+        ? { reply: RESTORING, failed: true }
+        : (machine.applySuspendable?.(txn, argv, ctx, suspension) ?? machine.apply(txn, argv, ctx)),
     readInternal(view, command) {
       if (command.kind === 'load') {
         invariant(view instanceof BaseView, 'a load command must run in a slot');

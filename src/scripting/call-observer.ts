@@ -1,7 +1,7 @@
 /**
  * A hook that lets the caller of a script observe the commands that the script executes. Only one command
- * runs at a time in a process, so the caller sets the observer immediately before running the script. The
- * observer never affects the script's result.
+ * runs at a time in a process, so the caller sets the observer immediately before starting the script, which
+ * keeps it even if it is suspended. The observer never affects the script's result.
  */
 import type { Args, CommandSpec } from '../commands/core/command-spec.js';
 import type { Reply } from '../resp/reply.js';

@@ -9,6 +9,7 @@
  * been loaded. Before that, the script continues speculatively to discover what else it needs. A read of an uncached key gets the reply
  * of a similar earlier call, so that a loop that computes with the values goes on. Other commands run as if their keys
  * did not exist. A script that reads a thousand uncached keys therefore needs a few loads instead of a thousand.
+ * A script that can be suspended repeats only the command (`FaultPolicy`).
  */
 
 import { SCRIPT_LEVEL_CHECK_LEVEL } from '../cluster/features.js';
@@ -26,20 +27,20 @@ import { SYNTAX_ERROR } from '../commands/core/errors.js';
 import { requiredLevel } from '../commands/core/feature-levels.js';
 import { recordUses } from '../commands/core/key-uses.js';
 import { recordKeyspaceEvents } from '../commands/keys/keyspace-events.js';
-import type { ScriptEngine, ScriptEnvironment } from '../commands/scripts/script-engine.js';
+import type { ScriptEngine, ScriptEnvironment, Suspension } from '../commands/scripts/script-engine.js';
 import { error, type Reply } from '../resp/reply.js';
 import { PageFault, type PageNeed, type ReadContext, type Savepoint, type View } from '../slot/model/txn.js';
 import { InvariantError } from '../util/assert.js';
 import { toLatin1 } from '../util/bytes.js';
 import { pushAll } from '../util/lists.js';
-import { scriptCalls } from './call-observer.js';
+import type { ScriptCallObserver } from './call-observer.js';
 import {
   deterministicReply,
   rejectionBeforeClaim,
   rejectionInScript,
   rewriteArgsForScript,
 } from './command-differences.js';
-import type { CommandExecutor } from './lua-host.js';
+import { type CommandExecutor, SliceEnded } from './lua-host.js';
 
 const UNKNOWN = error('ERR Unknown Redis command called from script');
 const WRONG_ARITY = error('ERR Wrong number of args calling Redis command from script');
@@ -52,6 +53,17 @@ const READ_ONLY = error('ERR Write commands are not allowed from read-only scrip
  */
 const SPECULATIVE_CALLS_MAX = 1000;
 const RECENT_READS = 16;
+const CALLS_PER_SLICE_CHECK = 16;
+
+/**
+ * What a run does about a page fault.
+ *
+ * - `restart`: continues speculatively, and then throws `PageFault` from `runScript`.
+ * - `interrupt`: does the same, and also throws `SliceEnded` when its time slice is over.
+ * - `suspend`: undoes the command, and throws `PageFault` from `call`, which can then be repeated.
+ */
+export type FaultPolicy =
+  { readonly kind: 'restart' | 'suspend' } | { readonly kind: 'interrupt'; readonly suspension: Suspension };
 
 export class CommandCalls implements CommandExecutor {
   /**
@@ -59,6 +71,8 @@ export class CommandCalls implements CommandExecutor {
    * reply are discarded.
    */
   private readonly missingPages: PageNeed[] = [];
+  private callsStarted = 0;
+  /** The number of commands that ran before the first page fault. */
   private calls = 0;
   private speculativeCalls = 0;
   /** A ring buffer. */
@@ -72,6 +86,8 @@ export class CommandCalls implements CommandExecutor {
     private readonly engine: ScriptEngine,
     /** The error for a command that may need more space, while there is none. */
     private spaceError: string | undefined,
+    private readonly policy: FaultPolicy,
+    private readonly observer: ScriptCallObserver | undefined,
   ) {}
 
   get context(): ReadContext {
@@ -94,7 +110,25 @@ export class CommandCalls implements CommandExecutor {
     return lookupCommand(argv) && this.environment.checkPermission?.(argv) === undefined;
   }
 
-  call(originalArgv: Args): Reply {
+  call(argv: Args): Reply {
+    const { policy, environment } = this;
+    if (policy.kind === 'interrupt') {
+      const isCheckDue = ++this.callsStarted % CALLS_PER_SLICE_CHECK === 0;
+      if (isCheckDue && policy.suspension.shouldYield()) throw new SliceEnded();
+    }
+    if (policy.kind !== 'suspend' || environment.kind === 'read') return this.checkAndRun(argv);
+    const savepoint = environment.view.savepoint();
+    try {
+      const reply = this.checkAndRun(argv);
+      savepoint.release();
+      return reply;
+    } catch (thrown) {
+      savepoint.rollBack();
+      throw thrown;
+    }
+  }
+
+  private checkAndRun(originalArgv: Args): Reply {
     const request = resolveCommand(originalArgv);
     const { spec } = request;
     if (spec === undefined || ('level' in spec && this.isTooNew(spec.level))) return UNKNOWN;
@@ -115,7 +149,7 @@ export class CommandCalls implements CommandExecutor {
       rejectionInScript(spec, originalArgv, this.context);
     if (rejectionReply !== undefined) return rejectionReply;
     if ('level' in spec && this.isTooNew(requiredLevel(spec, originalArgv))) return error(SYNTAX_ERROR);
-    const onReply = scriptCalls.observer?.onCall(spec, originalArgv);
+    const onReply = this.observer?.onCall(spec, originalArgv);
     const missed = this.missingPages.length;
     if (missed === 0) this.calls++;
     else if (++this.speculativeCalls > Math.max(SPECULATIVE_CALLS_MAX, this.calls))
@@ -209,7 +243,9 @@ export class CommandCalls implements CommandExecutor {
 
   private continueSpeculatively(fault: PageFault, execute: () => Reply, savepoint?: Savepoint): Reply {
     const needsOnlyKeyData = fault.needs.every(({ kind }) => kind === 'record' || kind === 'page');
-    if (!needsOnlyKeyData || fault.isInOtherView) throw fault;
+    if (!needsOnlyKeyData || fault.isInOtherView || this.policy.kind === 'suspend') throw fault;
+    // Merging the needs would lose what a subclass tells `Suspension.load`.
+    if (this.policy.kind === 'interrupt' && fault.constructor !== PageFault) throw fault;
     pushAll(this.missingPages, fault.needs);
     savepoint?.rollBack();
     try {

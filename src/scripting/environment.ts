@@ -17,6 +17,7 @@ import { stringFormat } from './libraries/string-format.js';
 import { structLibrary } from './libraries/struct.js';
 import type { LuaHost, LuaLibrary } from './lua-host.js';
 import { Registration } from './register-function.js';
+import { ALL_RESULTS } from './vm/host-functions.js';
 import { GLOBALS, type HostFunction, type LuaState, type LuaVm, REGISTRY, TYPE } from './vm/lua-vm.js';
 
 /** Standard Lua globals that Redis removes. */
@@ -74,7 +75,7 @@ export class LuaEnvironment {
       cmsgpack: messagePackLibrary(host),
       math: this.random.functions,
       string: { format: (state) => stringFormat(host, state) },
-      [GLOBAL_LIBRARY]: { pcall: (state) => protectedCall(host, state) },
+      [GLOBAL_LIBRARY]: { pcall: protectedCall(host) },
       ...(profile.hasClock && { os: { clock: (state) => pushClock(host, state) } }),
     };
     for (const library of [...Object.values(this.libraries), this.json.functions])
@@ -283,13 +284,24 @@ function pushClock({ vm }: LuaHost, state: LuaState): number {
  * Implements Redis's variant of `pcall`. If the error is a command's error table, it returns the error
  * message instead of the table.
  */
-function protectedCall({ vm }: LuaHost, state: LuaState): number {
+function protectedCall(host: LuaHost): HostFunction {
+  const before = (state: LuaState): number => {
+    const { lua } = host.vm;
+    lua.luaL_checkany(state, 1);
+    const count = lua.lua_gettop(state);
+    lua.lua_pushboolean(state, 1);
+    lua.lua_insert(state, 1);
+    return count - 1;
+  };
+  const after = (state: LuaState, status: number): number =>
+    status === 0 ? host.vm.lua.lua_gettop(state) : returnCaughtError(host, state);
+  const call = (state: LuaState): number =>
+    after(state, host.vm.lua.lua_pcall(state, before(state), ALL_RESULTS, 0));
+  return Object.assign(call, { protectedCall: { before, after } });
+}
+
+function returnCaughtError({ vm }: LuaHost, state: LuaState): number {
   const { lua } = vm;
-  lua.luaL_checkany(state, 1);
-  const count = lua.lua_gettop(state);
-  lua.lua_pushboolean(state, 1);
-  lua.lua_insert(state, 1);
-  if (lua.lua_pcall(state, count - 1, -1, 0) === 0) return lua.lua_gettop(state);
   lua.lua_remove(state, 1);
   if (lua.lua_type(state, -1) === TYPE.table) {
     lua.lua_getfield(state, -1, vm.cString('err'));

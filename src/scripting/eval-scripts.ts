@@ -9,13 +9,12 @@
 import { CommandError } from '../commands/core/command-spec.js';
 import type { ScriptFlag, ScriptInput } from '../commands/scripts/script-engine.js';
 import { parseScriptHeader } from '../commands/scripts/shebang.js';
-import type { Reply } from '../resp/reply.js';
 import { CompiledCache } from './compiled-cache.js';
 import { ERROR_HANDLER } from './environment.js';
-import type { CommandExecutor } from './lua-host.js';
 import { fromByteString } from './reply-conversion.js';
-import { pushStringArray, resultToReply, type ScriptRunner, STEPS_MAX } from './runner.js';
+import { type Invocation, pushStringArray, type ScriptRunner } from './runner.js';
 import type { Sandbox } from './sandbox.js';
+import { STEPS_MAX } from './vm/limits.js';
 import { GLOBALS, type LuaVm } from './vm/lua-vm.js';
 import type { MemoryImage } from './vm/memory-image.js';
 
@@ -34,21 +33,16 @@ export class EvalScripts {
     return this.cache.get(text, this.runner.memory.scriptCache);
   }
 
-  run(
-    { image }: CompiledScript,
-    { keys, args }: ScriptInput,
-    executor: CommandExecutor,
-    name: () => string,
-  ): Reply {
-    return this.runner.runWithLimits((sandbox) => {
-      const vm = sandbox.reset(image, STEPS_MAX, executor);
+  invocation({ image }: CompiledScript, { keys, args }: ScriptInput, name: () => string): Invocation {
+    const prepareStack = (vm: LuaVm): number => {
       // The globals are read-only for scripts, so unlock them briefly to set KEYS and ARGV.
       vm.setReadOnly(vm.main, GLOBALS, false);
       setGlobal(vm, 'KEYS', keys);
       setGlobal(vm, 'ARGV', args);
       vm.setReadOnly(vm.main, GLOBALS, true);
-      return resultToReply(sandbox, vm.lua.lua_pcall(vm.main, 0, 1, 1), name);
-    });
+      return 0;
+    };
+    return { image, prepareStack, name };
   }
 
   private compile(text: Buffer): CompiledScript {

@@ -12,14 +12,13 @@
 import { CommandError } from '../commands/core/command-spec.js';
 import type { FunctionLibrary, LibraryFunction, ScriptInput } from '../commands/scripts/script-engine.js';
 import { parseShebang } from '../commands/scripts/shebang.js';
-import type { Reply } from '../resp/reply.js';
 import { CompiledCache } from './compiled-cache.js';
 import { ERROR_HANDLER } from './environment.js';
-import type { CommandExecutor } from './lua-host.js';
 import { INVALID_NAME } from './register-function.js';
 import { fromByteString } from './reply-conversion.js';
-import { pushStringArray, readStringField, resultToReply, type ScriptRunner, STEPS_MAX } from './runner.js';
+import { type Invocation, pushStringArray, readStringField, type ScriptRunner } from './runner.js';
 import type { Sandbox } from './sandbox.js';
+import { STEPS_MAX } from './vm/limits.js';
 import { GLOBALS, type LuaVm, REGISTRY, TYPE } from './vm/lua-vm.js';
 import type { MemoryImage } from './vm/memory-image.js';
 
@@ -50,20 +49,15 @@ export class FunctionLibraries {
     return this.cache.get(code, this.runner.memory.scriptCache);
   }
 
-  call(
-    { image }: LoadedLibrary,
-    { name, ref }: LibraryFunction,
-    input: ScriptInput,
-    executor: CommandExecutor,
-  ): Reply {
-    return this.runner.runWithLimits((sandbox) => {
-      const vm = sandbox.reset(image, STEPS_MAX, executor);
+  invocation({ image }: LoadedLibrary, { name, ref }: LibraryFunction, input: ScriptInput): Invocation {
+    const prepareStack = (vm: LuaVm): number => {
       vm.lua.lua_rawgeti(vm.main, REGISTRY, this.loadingState!.handlerRef);
       vm.lua.lua_rawgeti(vm.main, REGISTRY, ref);
       pushStringArray(vm, input.keys);
       pushStringArray(vm, input.args);
-      return resultToReply(sandbox, vm.lua.lua_pcall(vm.main, 2, 1, 1), () => name);
-    });
+      return 2;
+    };
+    return { image, prepareStack, name: () => name };
   }
 
   private load(code: Buffer): LoadedLibrary {

@@ -7,25 +7,30 @@ import { CommandError } from '../commands/core/command-spec.js';
 import { LOW_DISK_SPACE, OVER_SIZE_LIMIT } from '../commands/core/errors.js';
 import type {
   FunctionLibrary,
+  Script,
   ScriptEngine,
   ScriptEnvironment,
   ScriptFlag,
   ScriptInput,
+  Suspension,
 } from '../commands/scripts/script-engine.js';
 import type { Reply } from '../resp/reply.js';
 import { checksOwnSpace, type Flagged, hasFlag, TABLE_FULL } from '../slot/model/call-flags.js';
+import type { Txn } from '../slot/model/txn.js';
 import { sha1Hex } from '../util/hashes.js';
-import { CommandCalls } from './command-calls.js';
+import { type ScriptCallObserver, scriptCalls } from './call-observer.js';
+import { CommandCalls, type FaultPolicy } from './command-calls.js';
 import { EvalScripts } from './eval-scripts.js';
 import { FunctionLibraries } from './function-libraries.js';
-import type { ScriptRunner } from './runner.js';
+import type { Invocation, ScriptRunner } from './runner.js';
+import { SuspendableRun } from './suspendable-run.js';
 
 export class LuaEngine implements ScriptEngine {
   readonly version: string;
   private readonly scripts: EvalScripts;
   private readonly libraries: FunctionLibraries;
 
-  constructor(runner: ScriptRunner) {
+  constructor(private readonly runner: ScriptRunner) {
     this.version = runner.profile.version;
     this.scripts = new EvalScripts(runner);
     this.libraries = new FunctionLibraries(runner);
@@ -39,21 +44,43 @@ export class LuaEngine implements ScriptEngine {
     this.scripts.get(text);
   }
 
-  run(text: Buffer, input: ScriptInput, environment: ScriptEnvironment): Reply {
-    const script = this.scripts.get(text);
-    const calls = this.createCommandCalls(environment, script.flags);
-    return calls.runScript(() => this.scripts.run(script, input, calls, () => this.digest(text)));
-  }
-
   library(code: Buffer): FunctionLibrary {
     return this.libraries.get(code);
   }
 
-  call(code: Buffer, name: string, input: ScriptInput, environment: ScriptEnvironment): Reply {
+  run(script: Script, input: ScriptInput, environment: ScriptEnvironment): Reply {
+    const { invocation, flags } = this.prepare(script, input);
+    const calls = this.createCommandCalls(environment, flags, { kind: 'restart' }, scriptCalls.observer);
+    return calls.runScript(() => this.runner.run(invocation, calls));
+  }
+
+  runSuspendable(
+    script: Script,
+    input: ScriptInput,
+    environment: ScriptEnvironment & { readonly view: Txn },
+    suspension: Suspension,
+  ): Reply | Promise<Reply> {
+    const { invocation, flags } = this.prepare(script, input);
+    const { observer } = scriptCalls;
+    const createCalls = (policy: FaultPolicy): CommandCalls =>
+      this.createCommandCalls(environment, flags, policy, observer);
+    return new SuspendableRun(this.runner, invocation, createCalls, environment.view, suspension).start();
+  }
+
+  private prepare(
+    { code, functionName }: Script,
+    input: ScriptInput,
+  ): { readonly invocation: Invocation; readonly flags: ReadonlySet<ScriptFlag> | undefined } {
+    if (functionName === undefined) {
+      const script = this.scripts.get(code);
+      return {
+        invocation: this.scripts.invocation(script, input, () => this.digest(code)),
+        flags: script.flags,
+      };
+    }
     const library = this.libraries.get(code);
-    const libraryFunction = library.functions.find((candidate) => candidate.name === name)!;
-    const calls = this.createCommandCalls(environment, libraryFunction.flags);
-    return calls.runScript(() => this.libraries.call(library, libraryFunction, input, calls));
+    const called = library.functions.find(({ name }) => name === functionName)!;
+    return { invocation: this.libraries.invocation(library, called, input), flags: called.flags };
   }
 
   /**
@@ -65,13 +92,22 @@ export class LuaEngine implements ScriptEngine {
   private createCommandCalls(
     environment: ScriptEnvironment,
     flags: ReadonlySet<ScriptFlag> | undefined,
+    policy: FaultPolicy,
+    observer: ScriptCallObserver | undefined,
   ): CommandCalls {
     const isReadOnly = flags?.has('no-writes') === true;
     if (environment.kind === 'read' && flags !== undefined && !isReadOnly)
       throw new CommandError('ERR Can not execute a script with write flag using *_ro command.');
     const spaceError = isReadOnly || flags?.has('allow-oom') ? undefined : spaceErrorOf(environment.context);
     if (spaceError !== undefined && flags !== undefined) throw new CommandError(spaceError);
-    return new CommandCalls(environment, isReadOnly || environment.kind === 'read', this, spaceError);
+    return new CommandCalls(
+      environment,
+      isReadOnly || environment.kind === 'read',
+      this,
+      spaceError,
+      policy,
+      observer,
+    );
   }
 }
 

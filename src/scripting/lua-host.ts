@@ -5,7 +5,8 @@
 import { FEATURE_LEVEL, SCRIPT_COPY_LIMIT_LEVEL } from '../cluster/features.js';
 import type { Reply } from '../resp/reply.js';
 import type { ReadContext } from '../slot/model/txn.js';
-import { type HostFunction, type LuaVm, MEMORY_BYTES_MAX, ScriptLimit } from './vm/lua-vm.js';
+import { MEMORY_BYTES_MAX, ScriptLimit } from './vm/limits.js';
+import type { HostFunction, LuaVm } from './vm/lua-vm.js';
 
 const COPIED_BYTES_MAX = 2 * MEMORY_BYTES_MAX;
 
@@ -25,6 +26,9 @@ export interface CommandExecutor {
    */
   mayCall(argv: readonly Buffer[]): boolean | undefined;
 }
+
+/** Ends a synchronous attempt that has used up its time slice (`scripting/suspendable-run.ts`). */
+export class SliceEnded {}
 
 export interface LuaHost {
   vm: LuaVm;

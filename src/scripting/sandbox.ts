@@ -13,8 +13,10 @@
 import { RuntimeError, type WasmModule } from '../util/web-assembly.js';
 import { LuaEnvironment, type RedisProfile } from './environment.js';
 import type { CommandExecutor, LuaHost } from './lua-host.js';
-import { LuaVm, MEMORY_BYTES_MAX, orFatal, ScriptLimit } from './vm/lua-vm.js';
+import { MEMORY_BYTES_MAX, ScriptLimit } from './vm/limits.js';
+import { LuaVm, orFatal } from './vm/lua-vm.js';
 import { captureFullImage, captureSharedImage, type MemoryImage, restoreImage } from './vm/memory-image.js';
+import { Suspender } from './vm/suspender.js';
 
 const COLLECT_GARBAGE = 2;
 
@@ -26,6 +28,7 @@ export class Sandbox {
   constructor(
     private readonly module: WasmModule,
     profile: RedisProfile,
+    private readonly isSuspendable = false,
   ) {
     // The host functions need the VM, and the VM is created from them, so `vm` is assigned afterwards.
     this.host = { executor: undefined, protocol: 2, copiedBytes: 0 } as unknown as LuaHost;
@@ -70,7 +73,8 @@ export class Sandbox {
     const { functions } = this.environment;
     return orFatal(
       'failed to allocate memory for the Lua VM',
-      () => new LuaVm(this.module, functions, MEMORY_BYTES_MAX),
+      () =>
+        new LuaVm(this.module, functions, MEMORY_BYTES_MAX, this.isSuspendable ? new Suspender() : undefined),
     );
   }
 }

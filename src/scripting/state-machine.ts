@@ -1,8 +1,8 @@
 /**
  * Creates the replicated state machine that a node's slots (shards) use, with Lua, search and bulk loading attached.
  *
- * All slots in a process share one VM for each supported Redis version. This is safe because scripts run
- * synchronously and the VM is reset before each run.
+ * All slots in a process share one VM for each supported Redis version. This is safe because it runs scripts
+ * synchronously and is reset before each run. A script that must be suspended gets a VM of its own.
  */
 
 import { readFileSync } from 'node:fs';

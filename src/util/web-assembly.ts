@@ -32,6 +32,14 @@ interface Api {
   ) => { readonly exports: Readonly<Record<string, unknown>> };
   /** Thrown when WebAssembly code traps. */
   readonly RuntimeError: new () => Error;
+  /** Marks an import whose promise suspends the calling WebAssembly code until it settles. */
+  readonly Suspending: new (
+    wait: () => Promise<unknown>,
+  ) => object;
+  /** Wraps an export so that it runs on its own stack, which can be suspended. */
+  readonly promising: (exported: (...args: number[]) => number) => (...args: number[]) => Promise<number>;
 }
 
-export const { Module, Instance, RuntimeError } = (globalThis as unknown as { WebAssembly: Api }).WebAssembly;
+export const { Module, Instance, RuntimeError, Suspending, promising } = (
+  globalThis as unknown as { WebAssembly: Api }
+).WebAssembly;

@@ -205,7 +205,7 @@ export class StateHarness implements CheckpointTarget {
     this.state.thaw();
   }
 
-  private async load(needs: readonly PageNeed[], progress: LoadProgress): Promise<void> {
+  async load(needs: readonly PageNeed[], progress: LoadProgress): Promise<void> {
     this.faults++;
     const keys = needs.flatMap((need) => (need.kind === 'record' ? [need.key] : []));
     const pages = needs.flatMap((need) => (need.kind === 'page' ? [need] : []));

@@ -35,8 +35,9 @@ export function restrictScripts(
     check: (text) => scripts.check(text),
     digest: (text) => scripts.digest(text),
     library: (code) => scripts.library(code),
-    run: (text, input, scope) => scripts.run(text, input, { ...scope, checkPermission }),
-    call: (code, name, input, scope) => scripts.call(code, name, input, { ...scope, checkPermission }),
+    run: (script, input, scope) => scripts.run(script, input, { ...scope, checkPermission }),
+    runSuspendable: (script, input, scope, suspension) =>
+      scripts.runSuspendable(script, input, { ...scope, checkPermission }, suspension),
   };
 }
 

@@ -33,7 +33,14 @@ import {
 import { InvariantError } from '../../util/assert.js';
 import { restrictScripts } from '../acl/script-permissions.js';
 import { recordKeyspaceEvents } from '../keys/keyspace-events.js';
-import type { ScriptEngine } from '../scripts/script-engine.js';
+import { loadedFunction } from '../scripts/function.js';
+import { loadedText, parseScriptInput } from '../scripts/script.js';
+import {
+  type Script,
+  ScriptAbandoned,
+  type ScriptEngine,
+  type Suspension,
+} from '../scripts/script-engine.js';
 import type { BlockingSpec } from './blocking-spec.js';
 import { type Args, CommandError } from './command-spec.js';
 import {
@@ -69,6 +76,13 @@ export interface CommandStateMachine {
    * writes.
    */
   apply(txn: Txn, argv: Args, ctx: WriteContext): Outcome;
+  /** Like `apply`, but a script waits for missing data, and yields instead of having an instruction budget. */
+  applySuspendable(
+    txn: Txn,
+    argv: Args,
+    ctx: WriteContext,
+    suspension: Suspension,
+  ): Outcome | Promise<Outcome>;
   /**
    * Returns the keys that a command will access, so that they can be loaded together before it runs. Returns
    * none for an unknown command or wrong arity.
@@ -140,6 +154,8 @@ export function createStateMachine(
   return {
     read: (view, argv, ctx) => read(view, argv, ctx, scriptsFor(ctx)),
     apply: (txn, argv, ctx) => apply(txn, argv, ctx, scriptsFor(ctx)),
+    applySuspendable: (txn, argv, ctx, suspension) =>
+      applySuspendable(txn, argv, ctx, scriptsFor(ctx), suspension),
     readInternal: readInternalCommand,
     applyInternal: applyInternalCommand,
     keys,
@@ -213,6 +229,48 @@ function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): 
   } catch (caught) {
     return { reply: toErrorReply(caught), failed: true };
   }
+}
+
+function applySuspendable(
+  txn: Txn,
+  argv: Args,
+  ctx: WriteContext,
+  scripts: ScriptEngine,
+  suspension: Suspension,
+): Outcome | Promise<Outcome> {
+  const request = resolveCommand(argv);
+  if (request.kind === 'rejected' || request.spec.scripts?.kind !== 'call')
+    return apply(txn, argv, ctx, scripts);
+  const rejected = validateRequest(request);
+  if (rejected !== undefined) return { reply: rejected, failed: true };
+  try {
+    const script = findScript(request.spec.scripts.identifiedBy, argv[1]!, txn, scripts);
+    const environment = { kind: isWrite(request.spec) ? 'write' : 'read', view: txn, context: ctx } as const;
+    const reply = scripts.runSuspendable(script, parseScriptInput(argv), environment, suspension);
+    return reply instanceof Promise ? reply.then(toSuccess, toFailure) : toSuccess(reply);
+  } catch (caught) {
+    return toFailure(caught);
+  }
+}
+
+function findScript(
+  identifiedBy: 'text' | 'digest' | 'function',
+  id: Buffer,
+  view: View,
+  scripts: ScriptEngine,
+): Script {
+  if (identifiedBy === 'function') return loadedFunction(view, id, scripts);
+  return { code: identifiedBy === 'digest' ? loadedText(view, id) : id };
+}
+
+function toSuccess(reply: Reply): Outcome {
+  return { reply, failed: false };
+}
+
+function toFailure(caught: unknown): Outcome {
+  if (!(caught instanceof ScriptAbandoned)) return { reply: toErrorReply(caught), failed: true };
+  if (caught.reason instanceof CommandError) return toFailure(caught.reason);
+  throw caught.reason;
 }
 
 /**

@@ -31,7 +31,7 @@ import {
   SCRIPT_READ_SPEC,
   SCRIPT_WRITE_SPEC,
 } from './script.js';
-import type { LibraryFunction, ScriptEngine, ScriptEnvironment } from './script-engine.js';
+import type { LibraryFunction, Script, ScriptEngine, ScriptEnvironment } from './script-engine.js';
 import { SCRIPT_FLAGS } from './script-engine.js';
 
 const CALL_SPEC = {
@@ -43,10 +43,14 @@ const CALL_SPEC = {
   validate: (args: Args) => checkKeyCount(args, 'ERR Bad number of keys provided'),
 } as const;
 
-function callFunction(args: Args, environment: ScriptEnvironment, engine: ScriptEngine): Reply {
-  const found = findFunction(loadLibraries(environment.view, engine), args[1]!.toString('latin1'));
+export function loadedFunction(view: View, name: Buffer, engine: ScriptEngine): Script {
+  const found = findFunction(loadLibraries(view, engine), name.toString('latin1'));
   if (found === undefined) throw new CommandError(FUNCTION_NOT_FOUND, 'noFunction');
-  return engine.call(found.library.code, found.name, parseScriptInput(args), environment);
+  return { code: found.library.code, functionName: found.name };
+}
+
+function callFunction(args: Args, environment: ScriptEnvironment, engine: ScriptEngine): Reply {
+  return engine.run(loadedFunction(environment.view, args[1]!, engine), parseScriptInput(args), environment);
 }
 
 const fcall = {

@@ -3,8 +3,11 @@
  * src/scripting and injected, because that directory imports the commands and not the other way around.
  */
 import type { Reply } from '../../resp/reply.js';
+import type { Suspension } from '../../slot/model/state-machine.js';
 import type { ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
 import type { Args } from '../core/key-specs.js';
+
+export type { Suspension };
 
 /** The flags that a script or function can declare. */
 export const SCRIPT_FLAGS = [
@@ -15,6 +18,17 @@ export const SCRIPT_FLAGS = [
   'allow-cross-slot-keys',
 ] as const;
 export type ScriptFlag = (typeof SCRIPT_FLAGS)[number];
+
+/** The text of a script, or the code of a library and the name of one of its functions. */
+export interface Script {
+  readonly code: Buffer;
+  readonly functionName?: string;
+}
+
+/** Thrown when a script has ended because its `Suspension` rejected with `reason`. */
+export class ScriptAbandoned {
+  constructor(readonly reason: unknown) {}
+}
 
 export interface ScriptInput {
   readonly keys: readonly Buffer[];
@@ -54,7 +68,14 @@ export interface ScriptEngine {
    * kept. Throws a `CommandError`, which discards all writes, if the script does not compile or exceeds its
    * budget.
    */
-  run(text: Buffer, input: ScriptInput, environment: ScriptEnvironment): Reply;
+  run(script: Script, input: ScriptInput, environment: ScriptEnvironment): Reply;
+  /** Like `run`, but has no instruction budget, and waits instead of throwing `PageFault`. */
+  runSuspendable(
+    script: Script,
+    input: ScriptInput,
+    environment: ScriptEnvironment & { readonly view: Txn },
+    suspension: Suspension,
+  ): Reply | Promise<Reply>;
   /** Throws a `CommandError` if the script does not compile. */
   check(text: Buffer): void;
   /** Returns the SHA-1 digest that identifies a script, as 40 hex digits. */
@@ -64,6 +85,4 @@ export interface ScriptEngine {
    * loaded.
    */
   library(code: Buffer): FunctionLibrary;
-  /** Like `run`, but calls a function of the given library. */
-  call(code: Buffer, name: string, input: ScriptInput, environment: ScriptEnvironment): Reply;
 }

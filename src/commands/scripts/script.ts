@@ -45,7 +45,7 @@ export function checkKeyCount(args: Args, notIntegerMessage?: string): void {
   if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
 }
 
-function loadedText(view: View, digest: Buffer): Buffer {
+export function loadedText(view: View, digest: Buffer): Buffer {
   const isDigest = digest.length === DIGEST_DIGITS;
   const text = isDigest
     ? view.internal(SCRIPT_RECORD_PREFIX + digest.toString('latin1').toLowerCase())
@@ -106,7 +106,7 @@ const evaluate = {
   scripts: { kind: 'call', identifiedBy: 'text', readOnlyCommand: 'EVAL_RO' },
   mayNeedSpace: (args: Args) => scriptMayNeedSpace(args[1]!),
   write: (view, args, context, scripts) =>
-    scripts.run(args[1]!, parseScriptInput(args), { kind: 'write', view, context }),
+    scripts.run({ code: args[1]! }, parseScriptInput(args), { kind: 'write', view, context }),
 } as const satisfies WriteCommand;
 
 const evalsha = {
@@ -119,7 +119,11 @@ const evalsha = {
   scripts: { kind: 'call', identifiedBy: 'digest', readOnlyCommand: 'EVALSHA_RO', textCommand: 'EVAL' },
   mayNeedSpace: () => true,
   write: (view, args, context, scripts) =>
-    scripts.run(loadedText(view, args[1]!), parseScriptInput(args), { kind: 'write', view, context }),
+    scripts.run({ code: loadedText(view, args[1]!) }, parseScriptInput(args), {
+      kind: 'write',
+      view,
+      context,
+    }),
 } as const satisfies WriteCommand;
 
 const evalRo = {
@@ -131,7 +135,7 @@ const evalRo = {
   ...SCRIPT_READ_SPEC,
   scripts: { kind: 'call', identifiedBy: 'text' },
   read: (view, args, context, scripts) =>
-    scripts.run(args[1]!, parseScriptInput(args), { kind: 'read', view, context }),
+    scripts.run({ code: args[1]! }, parseScriptInput(args), { kind: 'read', view, context }),
 } as const satisfies ReadCommand;
 
 const evalshaRo = {
@@ -143,7 +147,11 @@ const evalshaRo = {
   ...SCRIPT_READ_SPEC,
   scripts: { kind: 'call', identifiedBy: 'digest', textCommand: 'EVAL_RO' },
   read: (view, args, context, scripts) =>
-    scripts.run(loadedText(view, args[1]!), parseScriptInput(args), { kind: 'read', view, context }),
+    scripts.run({ code: loadedText(view, args[1]!) }, parseScriptInput(args), {
+      kind: 'read',
+      view,
+      context,
+    }),
 } as const satisfies ReadCommand;
 
 const COMMON = { group: 'scripting', since: '2.6.0' } as const;

@@ -1,5 +1,6 @@
 /** A reusable, growable byte buffer in which the Lua libraries build their output. */
-import { type LuaVm, MEMORY_BYTES_MAX, ScriptLimit } from '../vm/lua-vm.js';
+import { MEMORY_BYTES_MAX, ScriptLimit } from '../vm/limits.js';
+import type { LuaVm } from '../vm/lua-vm.js';
 
 const RETAINED_BYTES_MAX = 1_048_576;
 

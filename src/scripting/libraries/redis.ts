@@ -119,13 +119,15 @@ export const REPLICATION_CONSTANTS = {
 function callCommand(host: LuaHost, state: LuaState, raises: boolean): number {
   const { vm, executor } = host;
   const argv = readCommandArgs(host, state);
-  vm.lua.lua_settop(state, 0);
   if (typeof argv === 'string' || executor === undefined) {
+    vm.lua.lua_settop(state, 0);
     pushError(host, state, `ERR ${argv}`);
     return raises ? vm.raise(state) : 1;
   }
   vm.charge(CALL_STEPS + argv.length * ARGUMENT_STEPS);
+  // The arguments stay on the stack until now, so that the call can be repeated after a page fault.
   const reply = executor.call(argv);
+  vm.lua.lua_settop(state, 0);
   pushReply(host, state, reply);
   return raises && isError(reply, host, executor) ? vm.raise(state) : 1;
 }

@@ -16,8 +16,14 @@
  *   the minimum value (`s:sub(1, 1e10)`), and hexadecimal numbers are parsed with 64 bits.
  * - Canonical NaN: the sign of a NaN depends on the CPU, so it is always printed as on x86-64.
  * - No bytecode: `loadstring` accepts only source code.
+ *
+ * The *suspendable build* differs in two ways (`scripting/vm/suspender.ts`). It asks the host for more fuel instead of
+ * trapping, and it catches Lua errors in WebAssembly, so that a protected call leaves no JavaScript frame on the stack.
+ * Both builds have the same memory layout, so either can restore the other's images.
  */
 import {
+  CATCH_ALL_REF,
+  EXCEPTION_REF,
   F64,
   globalCount,
   I32,
@@ -34,6 +40,9 @@ export const LUA_WASM_SHA1 = 'bbe5457fd6b5bcbf0da875655dc24126fd398391';
 
 /** Indexes of the functions in the module that are patched or called by a patch. */
 const FUNCTION_INDEX = {
+  invoke: 1,
+  wait: 4,
+  refuel: 5,
   type: 38,
   toPointer: 55,
   setMetatable: 78,
@@ -47,6 +56,12 @@ const FUNCTION_INDEX = {
   setAtIndex: 419,
   textToLong: 517,
 } as const;
+/** The type of the functions that `invoke` calls: two parameters and no result. */
+const INVOKED_TYPE_INDEX = 3;
+
+/** The suspendable build reuses two imports that only Lua's `os` library calls, which is never loaded. */
+export const WAIT_IMPORT = 'emscripten_date_now';
+export const REFUEL_IMPORT = '_emscripten_get_now_is_monotonic';
 
 /**
  * The offset of a table's flags byte, whose low bits cache which metamethods are absent. Lua sets all bits in
@@ -69,18 +84,33 @@ export const LENGTH_BEFORE_TEXT = 4;
 const MATCH_DEPTH_MAX = 1000;
 const TABLE_TYPE = 5;
 const NO_CODE: readonly number[] = [];
+const EDITED_OPCODES = [
+  OP.loop,
+  OP.return,
+  OP.truncate,
+  OP.i32Const,
+  OP.i64Const,
+  OP.f64Const,
+  OP.f64OfU32,
+  OP.wrap,
+];
+const REFUEL = [OP.call, FUNCTION_INDEX.refuel, OP.if, VOID, OP.call, FUNCTION_INDEX.wait, OP.drop, OP.end];
 
-export function patchLuaWasm(module: Uint8Array): Uint8Array {
+export function patchLuaWasm(module: Uint8Array, isSuspendable: boolean): Uint8Array {
   const first = globalCount(module);
   const [fuel, depth, wideResult] = [first, first + 1, first + 2];
-  const step = consumeFuel(fuel);
+  const step = consumeFuel(fuel, isSuspendable ? REFUEL : [OP.unreachable]);
+  const invoke = invokeInline(depth, first + 3);
   return rewriteModule(module, {
     globals: [
       { name: 'fuel', type: I32 },
       { name: 'depth', type: I32 },
       { name: 'wide', type: F64 },
+      ...['isJumping', 'invoked', 'invokedState', 'invokedArgument'].map(
+        (name) => ({ name, type: I32 }) as const,
+      ),
     ],
-    opcodes: [OP.loop, OP.return, OP.truncate, OP.i32Const, OP.i64Const, OP.f64Const, OP.f64OfU32, OP.wrap],
+    opcodes: [...EDITED_OPCODES, ...(isSuspendable ? [OP.call] : [])],
     edit(index) {
       const functionEdit = instructionEditFor(index, wideResult);
       const isMatch = index === FUNCTION_INDEX.match;
@@ -89,6 +119,8 @@ export function patchLuaWasm(module: Uint8Array): Uint8Array {
         exit: isMatch ? [OP.end, ...changeGlobal(depth, OP.i32Subtract)] : NO_CODE,
         instruction(instruction) {
           if (instruction.opcode === OP.loop) return [...instruction.bytes, ...step];
+          if (instruction.opcode === OP.call)
+            return instruction.bytes[1] === FUNCTION_INDEX.invoke ? invoke : undefined;
           if (isMatch && instruction.opcode === OP.return) return [OP.br, ...unsigned(instruction.depth)];
           return saturateConversion(instruction) ?? functionEdit?.(instruction);
         },
@@ -97,16 +129,33 @@ export function patchLuaWasm(module: Uint8Array): Uint8Array {
   });
 }
 
-function consumeFuel(fuel: number): readonly number[] {
-  return [...changeGlobal(fuel, OP.i32Subtract), OP.globalGet, ...unsigned(fuel), ...trapIfBelow(0)];
+function consumeFuel(fuel: number, onEmpty: readonly number[]): readonly number[] {
+  const isEmpty = [OP.globalGet, ...unsigned(fuel), OP.i32Const, 0, OP.i32Less];
+  return [...changeGlobal(fuel, OP.i32Subtract), ...isEmpty, OP.if, VOID, ...onEmpty, OP.end];
+}
+
+/**
+ * Returns the equivalent of `LuaVm.protectedCall`, which replaces the call of that import. The host sets the global
+ * `isJumping` when it throws a Lua error. The three globals after it reorder the operands. The C stack pointer needs no
+ * repair, because the caller restores it when it returns. Neither does `depth` need saving, because the matcher runs no
+ * Lua code other than the handler of an error that ends it.
+ */
+function invokeInline(depth: number, isJumping: number): readonly number[] {
+  const [invoked, state, argument] = [isJumping + 1, isJumping + 2, isJumping + 3];
+  const get = (index: number): number[] => [OP.globalGet, ...unsigned(index)];
+  const set = (index: number): number[] => [OP.globalSet, ...unsigned(index)];
+  const clear = (index: number): number[] => [OP.i32Const, 0, ...set(index)];
+  const call = [...[state, argument, invoked].flatMap(get), OP.callIndirect, INVOKED_TYPE_INDEX, 0];
+  return [
+    ...[argument, state, invoked].flatMap(set),
+    ...[OP.block, VOID, OP.block, EXCEPTION_REF],
+    ...[OP.tryTable, VOID, 1, CATCH_ALL_REF, 0, ...call, OP.end, OP.br, 1, OP.end],
+    ...[...get(isJumping), ...clear(isJumping), ...clear(depth), OP.brIf, 0, OP.throwRef, OP.end],
+  ];
 }
 
 function changeGlobal(index: number, by: number): readonly number[] {
   return [OP.globalGet, ...unsigned(index), OP.i32Const, 1, by, OP.globalSet, ...unsigned(index)];
-}
-
-function trapIfBelow(min: number): readonly number[] {
-  return [OP.i32Const, ...signed(min), OP.i32Less, OP.if, VOID, OP.unreachable, OP.end];
 }
 
 /**

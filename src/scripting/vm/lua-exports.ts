@@ -14,6 +14,8 @@ export interface LuaExports {
   /** The remaining instruction budget, in steps (`scripting/vm/lua-build.ts`). */
   readonly fuel: { value: number };
   readonly depth: { value: number };
+  /** Tells the suspendable build that the exception in flight is a Lua error. */
+  readonly isJumping: { value: number };
 
   emscripten_stack_init(): void;
   emscripten_stack_get_base(): Pointer;

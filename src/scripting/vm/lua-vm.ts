@@ -2,7 +2,7 @@
  * A Lua 5.1 VM that runs in its own WebAssembly memory, and the host's interface to it: registering functions
  * that Lua can call, and passing strings in and out.
  *
- * All calls are synchronous. Lua errors are thrown as `LONG_JUMP`, which the innermost protected call
+ * All calls are synchronous, unless the VM has a `Suspender`. Lua errors are thrown as `LONG_JUMP`, which the innermost protected call
  * catches. Any other exception from a host function unwinds all Lua frames, including `pcall` and coroutines,
  * and surfaces at the call that entered the VM. The VM is then unusable until its memory is reset
  * (`scripting/vm/memory-image.ts`).
@@ -12,6 +12,7 @@
 import { InvariantError, invariant } from '../../util/assert.js';
 import { Instance, Module, type WasmModule } from '../../util/web-assembly.js';
 import { type HostFunction, toWasmFunctions } from './host-functions.js';
+import { CHECK_STEPS, ScriptLimit } from './limits.js';
 import {
   HEAP_END_AT,
   LENGTH_BEFORE_TEXT,
@@ -22,16 +23,9 @@ import {
   TABLE_KIND_BITS,
 } from './lua-build.js';
 import type { LuaExports, LuaState } from './lua-exports.js';
+import type { Suspender } from './suspender.js';
 
 export type { HostFunction, LuaState };
-
-/** A script that needs more memory than this is aborted. */
-export const MEMORY_BYTES_MAX = 256 * 1_048_576;
-
-/** Thrown when a script exceeds its instruction, memory or recursion limit. */
-export class ScriptLimit extends Error {
-  override readonly name = 'ScriptLimit';
-}
 
 export const TYPE = {
   none: -1,
@@ -66,6 +60,7 @@ export class LuaVm {
    * global costs more than most of the work being charged.
    */
   private pendingSteps = 0;
+  private readonly pendingStepsMax: number;
   /** The budget most recently set by `setBudget`. */
   private budget = 0;
   /** A view of the VM's entire memory. It is replaced whenever the memory grows. */
@@ -79,7 +74,10 @@ export class LuaVm {
     module: WasmModule,
     private readonly functions: readonly HostFunction[],
     private readonly bytesMax: number,
+    /** Required for the suspendable build, and only for it. */
+    readonly suspender?: Suspender,
   ) {
+    this.pendingStepsMax = suspender === undefined ? PENDING_STEPS_MAX : CHECK_STEPS;
     const { exports } = new Instance(module, this.imports(module));
     this.lua = exports as unknown as LuaExports;
     this.refreshViews();
@@ -103,6 +101,14 @@ export class LuaVm {
     this.lua.fuel.value = steps;
     this.budget = steps;
     this.pendingSteps = 0;
+    this.suspender?.reset();
+  }
+
+  /** Sets the number of steps that remain, without changing `stepsTaken`. */
+  setFuel(steps: number): void {
+    const { fuel } = this.lua;
+    this.budget += steps - fuel.value;
+    fuel.value = steps;
   }
 
   /** The number of steps used since `setBudget`. */
@@ -116,10 +122,18 @@ export class LuaVm {
    */
   charge(steps: number): void {
     this.pendingSteps += steps;
-    if (this.pendingSteps < PENDING_STEPS_MAX) return;
-    const { fuel } = this.lua;
-    fuel.value -= Math.min(Math.ceil(this.pendingSteps), fuel.value + 1);
+    if (this.pendingSteps >= this.pendingStepsMax) this.deductPendingSteps();
+  }
+
+  private deductPendingSteps(): void {
+    const { pendingSteps, suspender } = this;
     this.pendingSteps = 0;
+    if (suspender !== undefined) {
+      this.budget += pendingSteps;
+      return suspender.charge(pendingSteps);
+    }
+    const { fuel } = this.lua;
+    fuel.value -= Math.min(Math.ceil(pendingSteps), fuel.value + 1);
     if (fuel.value < 0) throw new ScriptLimit('steps');
   }
 
@@ -275,6 +289,7 @@ export class LuaVm {
     const implementations: Record<string, (...args: number[]) => unknown> = {
       invoke_vii: (call, state, argument) => this.protectedCall(call!, state!, argument!),
       _emscripten_throw_longjmp: () => {
+        if (this.suspender !== undefined) this.lua.isJumping.value = 1;
         throw LONG_JUMP;
       },
       emscripten_resize_heap: (bytes) => this.grow(bytes! >>> 0),
@@ -289,6 +304,7 @@ export class LuaVm {
       },
       environ_get: () => 0,
     };
+    Object.assign(implementations, this.suspender?.imports);
     const imports: Record<string, Record<string, unknown>> = {};
     for (const { module: from, name } of Module.imports(module)) {
       imports[from] ??= {};
@@ -331,7 +347,7 @@ export class LuaVm {
   private installHostFunctions(): number {
     const table = this.lua.__indirect_function_table;
     const first = table.grow(this.functions.length);
-    const wrappers = toWasmFunctions(this.functions);
+    const wrappers = this.suspender?.attach(this, this.functions) ?? toWasmFunctions(this.functions);
     wrappers.forEach((wrapper, at) => {
       table.set(first + at, wrapper);
     });

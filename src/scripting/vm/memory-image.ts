@@ -65,6 +65,7 @@ export function restoreImage(vm: LuaVm, { segments }: MemoryImage): void {
   for (const { at, bytes } of segments) memory.set(bytes, at);
   lua.stackRestore(lua.emscripten_stack_get_base());
   lua.depth.value = 0;
+  if (vm.suspender !== undefined) lua.isJumping.value = 0;
 }
 
 function capturedRanges({ lua, heapEnd, scratch }: LuaVm): readonly (readonly [number, number])[] {

@@ -14,13 +14,18 @@ export const OP = {
   block: 0x02,
   loop: 0x03,
   if: 0x04,
+  throwRef: 0x0a,
   end: 0x0b,
   br: 0x0c,
+  brIf: 0x0d,
   return: 0x0f,
   call: 0x10,
+  callIndirect: 0x11,
   drop: 0x1a,
+  tryTable: 0x1f,
   localGet: 0x20,
   localSet: 0x21,
+  localTee: 0x22,
   globalGet: 0x23,
   globalSet: 0x24,
   load8: 0x2d,
@@ -44,6 +49,9 @@ export const OP = {
 export const VOID = 0x40;
 export const I32 = 0x7f;
 export const F64 = 0x7c;
+export const EXCEPTION_REF = 0x69;
+/** The clause of `tryTable` that catches any exception, and passes it to a label. */
+export const CATCH_ALL_REF = 0x03;
 
 export interface Instruction {
   readonly opcode: number;

@@ -6,9 +6,27 @@
  */
 import type { InternalCommand } from './internal-commands.js';
 import type { Indexer } from './secondary-index.js';
-import type { ReadContext, Txn, UndeclaredKeys, View, WriteContext } from './txn.js';
+import type { PageFault, ReadContext, Txn, UndeclaredKeys, View, WriteContext } from './txn.js';
 
 export type Argv = readonly Buffer[];
+
+export interface Outcome<R> {
+  readonly reply: R;
+  readonly failed: boolean;
+}
+
+/** Lets a script that is not logged wait instead of starting over. */
+export interface Suspension {
+  /** Makes the missing data available. A rejection abandons the script. */
+  load(fault: PageFault): Promise<void>;
+  /**
+   * Returns true if the script has used up its time slice. Cheap enough to call every few thousand steps or dozen
+   * commands.
+   */
+  shouldYield(): boolean;
+  /** Resolves when the script may continue. A rejection abandons it. */
+  yield(): Promise<void>;
+}
 
 export interface StateMachine<R> {
   read(view: View, argv: Argv, ctx: ReadContext): R;
@@ -16,7 +34,18 @@ export interface StateMachine<R> {
    * Applies a write command. `failed` means that the command was rejected or its handler threw. In that case
    * every replica discards its changes, and the reply is an error.
    */
-  apply(txn: Txn, argv: Argv, ctx: WriteContext): { readonly reply: R; readonly failed: boolean };
+  apply(txn: Txn, argv: Argv, ctx: WriteContext): Outcome<R>;
+  /**
+   * Like `apply`, for a command that is not logged. A script then never throws `PageFault` and has no instruction budget,
+   * but waits through `suspension`. Its first commands may run more than once, and are undone with `Txn.savepoint`. If
+   * it is abandoned with a client error, that is its reply. Any other reason rejects the promise.
+   */
+  applySuspendable?(
+    txn: Txn,
+    argv: Argv,
+    ctx: WriteContext,
+    suspension: Suspension,
+  ): Outcome<R> | Promise<Outcome<R>>;
   /**
    * This method and `applyInternal` run an internal command, such as part of a cross-slot transaction, a
    * split or a merge. Internal commands never fail.
