@@ -7,7 +7,6 @@
 
 import { setImmediate } from 'node:timers/promises';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
-import { chunk } from '../../src/node/txn/chunk.js';
 import type { PageId } from '../../src/slot/state/pool/page-pool.js';
 import { COLD_KINDS, expand } from '../../test/complexity/cold-cases.js';
 import { ColdStore, entryOf, PageTrace, recordLoads } from '../../test/complexity/cold-store.js';
@@ -112,8 +111,8 @@ async function runRound(store: ColdStore, entry: Buffer, { keys, pages, used }: 
   const { faults } = slot.shared.stats;
   slot = await store.open(SETTINGS);
   const readMs = await cpuMsOf(async () => {
-    for (const batch of chunk(keys, BATCH_ROWS)) await slot.state.load(batch);
-    for (const batch of chunk(used, BATCH_ROWS)) await slot.state.loadPages(batch);
+    for (let at = 0; at < keys.length; at += BATCH_ROWS) await slot.state.load(keys.slice(at, at + BATCH_ROWS));
+    for (let at = 0; at < used.length; at += BATCH_ROWS) await slot.state.loadPages(used.slice(at, at + BATCH_ROWS));
   });
   // Pages that were only prefetched do not count toward the limit.
   await slot.state.loadPages(pages);

@@ -8,6 +8,7 @@ import type { View } from '../slot/model/txn.js';
 import type { BaseView } from '../slot/state/view.js';
 import type { WriteTxn } from '../slot/state/write-txn.js';
 import { lockRecordName } from '../slot/txn/key-locks.js';
+import { UNRESOLVED_PREFIX } from '../slot/txn/part.js';
 import { FormatError, toLatin1 } from '../util/bytes.js';
 import { quoted } from '../util/quote.js';
 import { decodeFence, FENCE_RECORD, LOADING, PREPARING, putFence, RELEASED } from './fence.js';
@@ -102,7 +103,7 @@ function summarize(view: View): SlotSummary {
   const keys = view.size();
   const { catalog } = decodeIndexRecord(view.internal(INDEX_RECORD));
   const { phase, restoreId } = decodeFence(view.internal(FENCE_RECORD));
-  const locks = view.internalNames(lockRecordName('')).length;
+  const locks = view.internalNames(lockRecordName('')).length + view.internalNames(UNRESOLVED_PREFIX).length;
   const isEmpty =
     keys + catalog.indexes.length + locks === 0 && view.internal(FUNCTIONS_RECORD) === undefined;
   return { keys, isEmpty, restoreId, phase, catalogVersion: catalog.version };

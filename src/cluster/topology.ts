@@ -282,7 +282,7 @@ export interface NodeReport {
    * until a later pass finds no mismatch.
    */
   readonly mismatches?: readonly Mismatch[];
-  /** The tables that cannot be dropped yet (`node/txn/dropping-tables.ts`). */
+  /** The tables that cannot be dropped yet (`node/mixed-cluster/dropping-tables.ts`). */
   readonly unresolvedTableIds?: readonly number[];
   readonly health?: NodeHealth;
 }

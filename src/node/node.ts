@@ -51,7 +51,7 @@ import { Tracer } from './stats/tracer.js';
 import { Store, type StoreHooks } from './store.js';
 import { memberNodeIds } from './topology/members.js';
 import type { TopologyView } from './topology/topology-view.js';
-import { DistTxnManager } from './txn/dist-txn-manager.js';
+import { Transactions } from './txn/transactions.js';
 
 /** A part of a node. It implements only the methods that it needs. */
 interface Component {
@@ -101,7 +101,7 @@ export class Node implements SessionDeps {
   private readonly peers: Peers;
   private readonly store: Store;
   private readonly forwarder: Forwarder;
-  private readonly distTxns: DistTxnManager;
+  private readonly distTxns: Transactions;
   private readonly groupMaintenance: GroupMaintenance;
   private readonly diskMonitor: DiskMonitor;
   private readonly reporter: Reporter;
@@ -143,7 +143,7 @@ export class Node implements SessionDeps {
     const { engine, binlog, checkpointer, replicas, peers } = this;
     const shared = { env, files, fatal, engine, binlog, checkpointer, replicas, node: this };
     const tracer = Tracer.create(runtime);
-    this.distTxns = new DistTxnManager({ ...shared, stateMachine });
+    this.distTxns = new Transactions({ ...shared, stateMachine, settings: settings.slot });
     this.forwarder = new Forwarder(env, peers, replicas, this, settings.router, tracer);
     this.pubsub = new PubSub(env, peers, this, view.settings);
     this.accessHistories = new AccessHistories({ ...shared, transport: peers });

@@ -116,7 +116,7 @@ export function standalonePubSubClient(push: (message: Reply) => void = () => {}
   return new PubSubClient(
     { ...node, pubsub, view: { clients: { find: () => undefined } } },
     { protocol: 2, requests: 0, requestsInFlight: 0, push, closeAfterReplies: () => {} },
-    () => ({ name: 'session', enableTracking: () => {}, afterPendingRequests: (run) => run() }),
+    () => ({ name: 'session', slots: { enableTracking: () => {} }, afterPendingRequests: (run) => run() }),
     { mayObserve: () => true },
   );
 }
@@ -128,7 +128,6 @@ export class FakeSession implements Session {
   readonly tableLimit = tableLimitView(undefined, undefined);
   readonly transaction = new Transaction(
     () => true,
-    () => 0,
     new MemoryAccount('transactions'),
   );
   /** Runs an empty transaction, because this fake cannot queue commands. */

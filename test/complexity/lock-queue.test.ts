@@ -4,14 +4,14 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { releaseLocksCommand, type TxnCommand } from '../../src/slot/model/internal-commands.js';
+import { releaseLocksCommand, type TwoPhaseCommand } from '../../src/slot/model/internal-commands.js';
 import { GroupHarness, SETTINGS } from '../slot/group-harness.js';
 import { findQuadraticGrowth, NO_ENVIRONMENT, type Scenario } from './complexity.js';
 
 const SIZE = Number(process.env.TALUS_GROWTH_PARTS ?? 50);
 const HOLDER = '7.1.x.0';
 
-function lock(txnId: string, exclusive: readonly string[], shared: readonly string[] = []): TxnCommand {
+function lock(txnId: string, exclusive: readonly string[], shared: readonly string[] = []): TwoPhaseCommand {
   const keys = (names: readonly string[]): Buffer[] => names.map((name) => Buffer.from(name));
   return { kind: 'lock', txnId, waits: true, exclusive: keys(exclusive), shared: keys(shared) };
 }
@@ -22,7 +22,7 @@ function lock(txnId: string, exclusive: readonly string[], shared: readonly stri
  */
 function waitForLockScenario(
   name: string,
-  request: (at: number) => string | TxnCommand,
+  request: (at: number) => string | TwoPhaseCommand,
   left: (n: number) => number,
 ): Scenario<undefined> {
   return {

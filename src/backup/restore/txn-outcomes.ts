@@ -3,7 +3,7 @@
  * that their coordinator has committed are completed, and the others are aborted. It reads the coordinator's history
  * without replaying it, so that each slot can be restored on its own.
  */
-import { parseCoordinatorId } from '../../node/txn/txn-id.js';
+import { parseCoordinatorId } from '../../node/mixed-cluster/txn-id.js';
 import { internalNameOf } from '../../slot/model/key-encoding.js';
 import { lockRecordName } from '../../slot/txn/key-locks.js';
 import { decodeTxnRecord, encodeTxnRecord, txnRecordName } from '../../slot/txn/txn-records.js';

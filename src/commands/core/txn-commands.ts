@@ -37,7 +37,7 @@ export function readTxnCommand(view: View, command: TxnReadCommand): Reply {
   if (command.kind === 'listParts')
     return array(view.internalNames(UNRESOLVED_PREFIX).map((name) => bulk(name.slice(UNRESOLVED_PREFIX.length))));
   // Without the grant, the requested pages could have been deleted.
-  const slot = view.openGrant(command.txnId);
+  const slot = view.openGrant?.(command.txnId);
   if (slot === undefined) return NOT_GRANTED;
   if (command.kind === 'fetch') return fetchRows(view, slot, command);
   if (command.kind === 'fetchNames') return fetchNames(view, command.range);
@@ -100,7 +100,7 @@ function applyChanges(txn: Txn, bytes: Buffer, run: RunEffect): void {
   // A fault repeats the whole part, so all records are requested first.
   txn.prefetch(keysOfWriteSet(writeSet), true);
   txn.prefetch(effects.map(({ key }) => key));
-  txn.replayAt(timeMs, () => {
+  txn.replayAt!(timeMs, () => {
     txn.applyWriteSet(writeSet);
     for (const { commands } of effects) for (const argv of commands) run(txn, argv, timeMs);
   });

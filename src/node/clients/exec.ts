@@ -1,29 +1,23 @@
 /** Executes the commands that MULTI has queued, in the order that `node/clients/exec-order.ts` determines. */
 import type { LocalCommand } from '../../commands/core/command-spec.js';
-import { isLocal, isWrite, validateRequest } from '../../commands/core/command-table.js';
+import { isLocal, validateRequest } from '../../commands/core/command-table.js';
 import { runLocal } from '../../commands/server/local.js';
 import type { Session } from '../../commands/server/session.js';
 import { array, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { TableSearch } from '../../search/service.js';
-import type { CommandBatch } from '../../slot/model/request-body.js';
-import { expectedRangeOfGroup } from '../../slot/model/table-layout.js';
 import { outcomeToReply } from '../routing/error-replies.js';
+import type { Pipeline } from '../routing/pipeline.js';
 import type { RouteOutcome } from '../routing/route.js';
-import {
-  type DistTxnCommand,
-  type ScriptUserOf,
-  type SendDistTxnDeps,
-  sendDistTxn,
-} from '../routing/send-dist-txn.js';
-import type { SessionQueue } from '../routing/session-queue.js';
+import type { UnitCommand } from '../routing/unit.js';
 import { alwaysFollowsBatch, type MayBeIndexed, placeBatch, type QueuedCommand } from './exec-order.js';
 import type { ScriptManager } from './script-manager.js';
-import { isCrossSlot, type QueuedTransaction } from './transaction.js';
+import type { SlotRequests } from './slot-requests.js';
+import type { QueuedTransaction } from './transaction.js';
 
 export interface ExecSession extends Session {
-  readonly deps: SendDistTxnDeps & { readonly scripts: ScriptManager };
-  readonly queue: SessionQueue;
-  readonly scriptUser: ScriptUserOf;
+  readonly deps: { readonly scripts: ScriptManager };
+  readonly queue: Pipeline;
+  readonly slots: SlotRequests;
   openSearch(tableId: number): Promise<TableSearch>;
 }
 
@@ -52,13 +46,14 @@ export async function execTransaction(session: ExecSession, queued: QueuedTransa
     hasEffects ||= command.ordering?.isReadOnly !== true;
   }
 
-  const batch: DistTxnCommand[] = [];
+  const batch: UnitCommand[] = [];
   for (const command of commands.filter(isInBatch)) {
     const { request } = command;
     batch.push(command);
     for (const table of queued.otherTables?.get(request) ?? []) batch.push({ request, table });
   }
-  const outcome = await runBatch(session, queued, batch);
+  const isEmpty = batch.length + queued.watched.length === 0;
+  const outcome: RouteOutcome = isEmpty ? { kind: 'done', replies: [] } : await session.slots.runAtomically(batch, queued.watched);
   if (outcome.kind === 'rejected' && outcome.reason === 'watchConflict') return NULL_ARRAY;
   if (outcome.kind !== 'done' || outcome.replies.length < batch.length) {
     const failure = outcomeToReply(outcome);
@@ -84,7 +79,7 @@ export async function execTransaction(session: ExecSession, queued: QueuedTransa
   return array(replies);
 }
 
-function isInBatch(command: QueuedCommand): command is QueuedCommand & DistTxnCommand {
+function isInBatch(command: QueuedCommand): command is QueuedCommand & UnitCommand {
   return !isLocal(command.request.spec) && command.table !== undefined;
 }
 
@@ -122,56 +117,4 @@ async function indexOvertakingWrites(
 ): Promise<void> {
   if (request.spec.group !== 'search' || ordering?.observes === undefined || table === undefined) return;
   await (await session.openSearch(table.tableId)).waitForBackfill(request.argv[1]!);
-}
-
-function runBatch(
-  { deps, queue, scriptUser }: ExecSession,
-  queued: QueuedTransaction,
-  batch: readonly DistTxnCommand[],
-): RouteOutcome | Promise<RouteOutcome> {
-  if (batch.length + queued.watched.length === 0) return { kind: 'done', replies: [] };
-  return isCrossSlot(queued)
-    ? sendDistTxn(deps, queue, batch, scriptUser, queued.watched)
-    : sendToSingleSlot(deps, queued, batch, queue, scriptUser);
-}
-
-/**
- * Sends the transaction to its only slot. If a split or merge has changed that slot, it runs as a cross-slot
- * transaction instead.
- */
-function sendToSingleSlot(
-  deps: SendDistTxnDeps,
-  { groupIds, watched }: QueuedTransaction,
-  keyCommands: readonly DistTxnCommand[],
-  queue: SessionQueue,
-  scriptUser: ScriptUserOf,
-): Promise<RouteOutcome> {
-  const [groupId] = [...groupIds, ...watched.map((one) => one.groupId)] as number[];
-  const users = keyCommands.map(({ request, table }) => scriptUser(request.spec, table));
-  // Watched keys are checked in log order, so a transaction with WATCH is a write even if it only reads.
-  const kind =
-    watched.length > 0 || keyCommands.some(({ request }) => isWrite(request.spec)) ? 'write' : 'read';
-  const body: CommandBatch = {
-    kind: 'atomic',
-    commands: keyCommands.map(({ request }) => request.argv),
-    ...(users.some((user) => user !== undefined) && { users }),
-    ...(watched.length > 0 && { watched }),
-  };
-  const [firstCommand] = keyCommands;
-  // Tell the slot which key range it had when the first command was queued, so that it rejects the
-  // transaction if it has been split since. With the current range, FLUSHDB or DBSIZE could succeed and miss
-  // the keys that the split has moved.
-  const expectedRange = firstCommand && expectedRangeOfGroup(firstCommand.table, groupId!);
-  const asDistTxn = (): Promise<RouteOutcome> =>
-    sendDistTxn(deps, queue.bypassHold, keyCommands, scriptUser, watched);
-  return new Promise((done) =>
-    queue.execute(groupId!, {
-      kind,
-      allowFollowerRead: false,
-      body,
-      expectedRange,
-      retryAsDistTxn: asDistTxn,
-      done,
-    }),
-  );
 }

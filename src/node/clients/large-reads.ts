@@ -6,7 +6,7 @@
 import type { Request } from '../../commands/core/command-table.js';
 import type { Connection } from '../../resp/connection.js';
 import type { ReplyCallback } from '../../resp/handler.js';
-import type { SessionQueue } from '../routing/session-queue.js';
+import type { Pipeline } from '../routing/pipeline.js';
 import type { ClientContext } from './client-context.js';
 import type { PubSubClient } from './pubsub-client.js';
 
@@ -17,9 +17,9 @@ export interface ReadingClient {
   readonly connection: Connection;
   readonly context: ClientContext;
   readonly pubsub: PubSubClient;
-  readonly queue: SessionQueue;
+  readonly queue: Pipeline;
   readonly allowFollowerRead: boolean;
-  runOnSlots(request: Request, respond: ReplyCallback): 'resume' | 'hold';
+  runOnSlots(request: Request, respond: ReplyCallback): void;
 }
 
 /**
@@ -35,8 +35,11 @@ export function runLargeRead(
   const { replySharing } = client.connection;
   const id = sharingKey(client, request);
   if (id === undefined || replySharing === undefined) return undefined;
-  const run = (done: ReplyCallback): 'resume' | 'hold' => client.runOnSlots(request, done);
-  if (!replySharing.mustWait(id)) return run(replySharing.track(id, respond));
+  const run = (done: ReplyCallback): void => client.runOnSlots(request, done);
+  if (!replySharing.mustWait(id)) {
+    run(replySharing.track(id, respond));
+    return 'resume';
+  }
   // The shared execution may run in another client's session, where it would not be ordered after this
   // client's earlier writes.
   client.queue.afterPendingRequests(() => replySharing.wait(id, { run, respond }));

@@ -18,10 +18,9 @@ import type { Subscriber } from '../pubsub/subscriptions.js';
 import { isOfKind, SWITCH_MASTER_TOPIC, type Topic, topicName, toTopic } from '../pubsub/topic.js';
 import { TopicSet } from '../pubsub/topic-set.js';
 import { LOADING, STARTING } from '../routing/error-replies.js';
-import type { SessionQueue } from '../routing/session-queue.js';
 import type { Subscription } from '../stats/client-info.js';
 import type { SessionDeps } from './session-deps.js';
-import { ClientTracking, type TrackingContext, type TrackingDeps } from './tracking.js';
+import { ClientTracking, type TrackedQueue, type TrackingContext, type TrackingDeps } from './tracking.js';
 
 const NO_TOPICS: ReadonlySet<Topic> = new Set();
 const ZERO_COUNTS = { channel: 0, pattern: 0, shard: 0, prefix: 0 } as const;
@@ -43,7 +42,7 @@ export class PubSubClient implements PubSubView, Subscriber {
       Connection,
       'protocol' | 'push' | 'requests' | 'requestsInFlight' | 'closeAfterReplies'
     >,
-    private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
+    private readonly queue: () => TrackedQueue,
     private readonly context: TrackingContext,
   ) {
     const pubsub = (): PubSub => this.requirePubSub();

@@ -31,7 +31,7 @@ import type { ReplyCallback } from '../../resp/handler.js';
 import type { Reply } from '../../resp/reply.js';
 import { invariant } from '../../util/assert.js';
 import { LOADING, NOT_AUTHENTICATED, STARTING } from '../routing/error-replies.js';
-import type { SessionQueue } from '../routing/session-queue.js';
+import type { Pipeline } from '../routing/pipeline.js';
 import { checkPermission } from './auth/acl-check.js';
 import type { BlockedClient } from './blocked/blocked-client.js';
 import type { ClientContext } from './client-context.js';
@@ -40,7 +40,7 @@ import { runLargeRead } from './large-reads.js';
 import type { PubSubClient } from './pubsub-client.js';
 import type { Port, SessionDeps } from './session-deps.js';
 import type { SlotRequests } from './slot-requests.js';
-import { isQueued, MULTIPLE_SLOTS, type Transaction } from './transaction.js';
+import { isQueued, type Transaction } from './transaction.js';
 
 /** The part of a client session that the checks use. */
 export interface CheckedClient {
@@ -51,7 +51,7 @@ export interface CheckedClient {
   readonly transaction: Transaction;
   readonly pubsub: PubSubClient;
   readonly blocked: BlockedClient;
-  readonly queue: SessionQueue;
+  readonly queue: Pipeline;
   readonly slots: SlotRequests;
   readonly authenticated: boolean;
   readonly isClosed: boolean;
@@ -61,7 +61,7 @@ export interface CheckedClient {
   execute(argv: Args, respond: ReplyCallback): 'resume' | 'hold';
   runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'resume' | 'hold';
   reject(spec: CommandSpec, reply: Reply, respond: ReplyCallback): 'resume';
-  runOnSlots(request: Request, respond: ReplyCallback): 'resume' | 'hold';
+  runOnSlots(request: Request, respond: ReplyCallback): void;
   /** Wraps `respond` so that the command is counted as a call in the statistics. */
   withCallStats(request: Request, respond: ReplyCallback): ReplyCallback;
 }
@@ -344,7 +344,7 @@ function runWithDatabase(
   const denied = 'kind' in found ? undefined : checkPermission(client.deps, client, request, found);
   if (denied !== undefined) return denied;
   if (transaction.isOpen) return transaction.queue(resolved.crossDatabase, MULTIPLE_SLOTS, ownTable);
-  client.slots.runCrossSlot(ownTable, resolved.crossDatabase, client.withCallStats(request, respond));
+  client.slots.run(ownTable, resolved.crossDatabase, client.withCallStats(request, respond));
   return 'resume';
 }
 

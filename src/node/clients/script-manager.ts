@@ -40,39 +40,7 @@ const LOAD_ATTEMPTS_MAX = 4;
 /** Maximum rounds of copying the libraries while other clients keep changing them. */
 const LIBRARY_SYNC_ROUNDS_MAX = 8;
 
-/** `ScriptRouteCache` is cleared when it holds this many scripts. */
-const ROUTE_CACHE_ENTRIES_MAX = 4096;
-
-/**
- * Remembers whether a script needs only the slot of its declared keys (`singleSlot`) or several slots
- * (`crossSlot`). The key is the script's text, digest or function name.
- */
-class ScriptRouteCache {
-  private readonly routes = new Map<string, 'singleSlot' | 'crossSlot'>();
-
-  constructor(private readonly account: MemoryAccount) {}
-
-  get(name: string): 'singleSlot' | 'crossSlot' | undefined {
-    return this.routes.get(name);
-  }
-
-  /**
-   * Records a script's route. A `crossSlot` script stays `crossSlot`: one slot may suffice for other
-   * arguments, but running across slots costs little more.
-   */
-  set(name: string, route: 'singleSlot' | 'crossSlot'): void {
-    if (this.routes.size >= ROUTE_CACHE_ENTRIES_MAX || this.account.isOverLimit) {
-      this.routes.clear();
-      this.account.set(0);
-    }
-    const cached = this.routes.get(name);
-    if (cached === undefined) this.account.add(name.length);
-    if (cached !== 'crossSlot') this.routes.set(name, route);
-  }
-}
-
 export class ScriptManager {
-  readonly routes: ScriptRouteCache;
   private queue: SessionQueue | undefined;
   /** Script texts from clients, by digest, least recently used first. */
   private readonly texts = new Map<string, Buffer>();
@@ -96,7 +64,6 @@ export class ScriptManager {
     memory: MemoryTree,
     private readonly createQueue: () => SessionQueue,
   ) {
-    this.routes = new ScriptRouteCache(memory.scriptRoutes);
     this.textAccount = memory.scriptTexts;
   }
 

@@ -36,9 +36,10 @@ import { isLoopback } from '../../rpc/security/credentials.js';
 import type { TableSearch } from '../../search/service.js';
 import { valueOrPromise } from '../../util/value-or-promise.js';
 import { tableLimitView } from '../limits/table-limit-view.js';
-import { LOADING, NOT_AUTHENTICATED, outcomeToReply } from '../routing/error-replies.js';
-import type { ScriptUserOf } from '../routing/send-dist-txn.js';
+import { LOADING, NOT_AUTHENTICATED } from '../routing/error-replies.js';
+import { Pipeline } from '../routing/pipeline.js';
 import { SessionQueue } from '../routing/session-queue.js';
+import type { ScriptUserOf } from '../routing/unit.js';
 import { waitForAcks } from '../routing/wait-command.js';
 import { openSearchTable } from '../search/search-table.js';
 import { formatClientInfo } from '../stats/client-info.js';
@@ -75,7 +76,7 @@ export class ClientSession implements Session, RequestHandler {
   readonly transaction: Transaction;
   readonly blocked = new BlockedClient(this);
   readonly sync = new RdbSync(this);
-  private lazyQueue: SessionQueue | undefined;
+  private lazyQueue: Pipeline | undefined;
   private slotRequests: SlotRequests | undefined;
   readonly pubsub: PubSubClient;
   readonly connectedAtMs: number;
@@ -96,7 +97,6 @@ export class ClientSession implements Session, RequestHandler {
     this.connectedAtMs = deps.view.clients.env.cachedMonotonicMs();
     this.transaction = new Transaction(
       () => this.slots.allowsCrossSlot,
-      () => deps.topology().layout,
       connection.memory.transactions,
     );
     this.lastRequestAtMs = this.connectedAtMs;
@@ -158,8 +158,8 @@ export class ClientSession implements Session, RequestHandler {
         this.deps.view.commandStats.recordSyncCall(spec, reply, argv, this, this.lastRequestAtMs);
       return this.respondNow(respond, reply);
     }
-    const flow = this.runOnSlots(request, isCounted ? respond : this.withCallStats(request, respond), true);
-    return spec.pausesPipeline ? 'hold' : flow;
+    this.runOnSlots(request, isCounted ? respond : this.withCallStats(request, respond), true);
+    return spec.pausesPipeline ? 'hold' : 'resume';
   }
 
   /** A tracked read is not repeated, because an invalidation may have ended the tracking of its keys. */
@@ -171,7 +171,7 @@ export class ClientSession implements Session, RequestHandler {
       return (respond) => void this.runLocalCommand(spec, argv, respond);
     if (!isRead(spec) || spec.flags.includes('blocking') || this.pubsub.tracking.state !== undefined)
       return undefined;
-    return (respond) => void this.runOnSlots(request, respond);
+    return (respond) => this.runOnSlots(request, respond);
   }
 
   /** The active checks. They are recomputed after a topology change or a call to `invalidateChecks`. */
@@ -223,10 +223,8 @@ export class ClientSession implements Session, RequestHandler {
    */
   runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'resume' | 'hold' {
     // PUBLISH and EXEC preserve the request order themselves, so the next request need not wait for them. The
-    // exception is an EXEC that pauses the pipeline or may run as a cross-slot transaction.
-    const { pausesPipeline, mayBeCrossSlot } = this.transaction;
-    const mayStartNext =
-      isWrite(spec) || (spec.transactionRole === 'exec' && !pausesPipeline && !mayBeCrossSlot);
+    // exception is an EXEC that pauses the pipeline.
+    const mayStartNext = isWrite(spec) || (spec.transactionRole === 'exec' && !this.transaction.pausesPipeline);
     const reply =
       spec.ordering?.(argv, this) === undefined
         ? runLocal(spec, this, argv)
@@ -249,15 +247,14 @@ export class ClientSession implements Session, RequestHandler {
       : run();
   }
 
-  runOnSlots(request: Request, respond: ReplyCallback, triedReadNow = false): 'resume' | 'hold' {
+  runOnSlots(request: Request, respond: ReplyCallback, triedReadNow = false): void {
     const table = this.context.currentTable;
-    if (table === undefined) return this.respondNow(respond, this.context.noTableError);
+    if (table === undefined) return respond(this.context.noTableError);
     if (request.spec.scripts !== undefined) return this.slots.runScript(table, request, respond);
     if (request.spec.routing !== 'databases') return this.slots.run(table, request, respond, triedReadNow);
     const tables = this.context.flushAllTables;
-    if (tables.some(({ restoreId }) => restoreId !== undefined)) return this.respondNow(respond, RESTORING);
-    this.slots.runInTables(table, tables, request, respond);
-    return 'resume';
+    if (tables.some(({ restoreId }) => restoreId !== undefined)) return respond(RESTORING);
+    this.slots.runKeyless(tables, request, respond, table);
   }
 
   async runTransaction(): Promise<Reply> {
@@ -273,15 +270,19 @@ export class ClientSession implements Session, RequestHandler {
   }
 
   /** The queue of the session's requests to slots, created on first use. */
-  get queue(): SessionQueue {
+  get queue(): Pipeline {
     const { deps, connection } = this;
-    this.lazyQueue ??= new SessionQueue(deps.router, `${deps.incarnation}:${connection.id}`, this);
+    this.lazyQueue ??= new Pipeline(new SessionQueue(deps.router, `${deps.incarnation}:${connection.id}`, this), this);
     return this.lazyQueue;
   }
 
   get slots(): SlotRequests {
     this.slotRequests ??= new SlotRequests(this.deps, this.queue, this);
     return this.slotRequests;
+  }
+
+  get isConfined(): boolean {
+    return this.port !== 'plain';
   }
 
   readonly inputEnded = (): void => this.blocked.inputEnded();
@@ -332,9 +333,7 @@ export class ClientSession implements Session, RequestHandler {
     return clusterTableView(this.deps, this.context.currentTable, (slot, spec, argv) => {
       const table = this.context.currentTable;
       if (table === undefined) return Promise.resolve(this.context.noTableError);
-      return new Promise((resolve) => {
-        this.slots.route(table, slot, spec, argv, (outcome) => resolve(outcomeToReply(outcome)));
-      });
+      return new Promise((resolve) => this.slots.runOnSlot(table, slot, spec, argv, resolve));
     });
   }
 

@@ -17,7 +17,7 @@ import type { PubSub } from '../pubsub/pubsub.js';
 import type { Subscriber } from '../pubsub/subscriptions.js';
 import { toTopic } from '../pubsub/topic.js';
 import type { TrackingClient } from '../pubsub/tracking-table.js';
-import type { SessionQueue } from '../routing/session-queue.js';
+import type { Pipeline } from '../routing/pipeline.js';
 import type { ClientContext } from './client-context.js';
 import type { ClientRegistry } from './client-registry.js';
 import type { SessionDeps } from './session-deps.js';
@@ -30,6 +30,10 @@ export interface TrackingDeps extends Pick<SessionDeps, 'nodeId'> {
   readonly view: { readonly clients: Pick<ClientRegistry, 'find'> };
 }
 
+export interface TrackedQueue extends Pick<Pipeline, 'name' | 'afterPendingRequests'> {
+  readonly slots: Pick<Pipeline['slots'], 'enableTracking'>;
+}
+
 export type TrackingContext = Pick<ClientContext, 'mayObserve'>;
 
 export class ClientTracking implements TrackingView, TrackingClient, Subscriber {
@@ -38,7 +42,7 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
   constructor(
     private readonly deps: TrackingDeps,
     private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requestsInFlight'>,
-    private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
+    private readonly queue: () => TrackedQueue,
     private readonly pubsub: () => PubSub,
     private readonly context: TrackingContext,
   ) {}
@@ -62,7 +66,7 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
         );
       const queue = this.queue();
       queue.afterPendingRequests(() => {
-        queue.enableTracking((requests) => this.onDistTxn(requests));
+        queue.slots.enableTracking((requests) => this.onUntrackedReads(requests));
         done(OK);
       });
     });
@@ -109,10 +113,10 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
   }
 
   /**
-   * Slots do not track the reads of a cross-slot transaction. The client would never learn of a change, so those
+   * In a mixed cluster, slots do not track the reads of a transaction. The client would never learn of a change, so those
    * keys are invalidated right after the reply.
    */
-  private onDistTxn(requests: readonly Request[]): void {
+  private onUntrackedReads(requests: readonly Request[]): void {
     const names = requests.flatMap(keysReadBy);
     if (names.length > 0 && this.state?.isBroadcast === false) this.invalidate(names);
   }

@@ -21,8 +21,8 @@ import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import { invariant } from '../../util/assert.js';
 import type { Watched } from '../routing/dist-txn.js';
 import { CROSS_SLOT, outcomeToReply } from '../routing/error-replies.js';
+import type { Pipeline } from '../routing/pipeline.js';
 import { sendToSlots } from '../routing/send-to-slots.js';
-import type { SessionQueue } from '../routing/session-queue.js';
 import { mayWrite } from './pause.js';
 
 const QUEUED = simple('QUEUED');
@@ -49,18 +49,10 @@ export interface QueuedTransaction {
   readonly requests: readonly Request[];
   /** The table of each request; may be undefined for a command that needs no keys. */
   readonly tables: readonly (TableInfo | undefined)[];
-  /**
-   * The Raft groups that hold the transaction's keys. Includes `MULTIPLE_SLOTS` if a single command may need
-   * more than one slot.
-   */
-  readonly groupIds: ReadonlySet<number | typeof MULTIPLE_SLOTS>;
   readonly watched: readonly Watched[];
   /** For each FLUSHALL, the tables that it covers in addition to its own. */
   readonly otherTables: ReadonlyMap<Request, readonly TableInfo[]> | undefined;
 }
-
-/** Used in place of a group id when a command's keys may be in several slots. */
-export const MULTIPLE_SLOTS = 'several';
 
 export class Transaction {
   private requests: Request[] | undefined;
@@ -68,23 +60,19 @@ export class Transaction {
   private otherTables: Map<Request, readonly TableInfo[]> | undefined;
   /** The table chosen by the last queued SELECT. */
   selected: TableInfo | undefined;
-  groupIds = new Set<number | typeof MULTIPLE_SLOTS>();
+  /** On the cluster port, the group that holds the keys so far. */
+  private groupId: number | undefined;
   readonly memory: Reservation;
   private bytes = 0;
-  private layoutAtMulti = 0;
   /** Set if a command was rejected after MULTI. */
   private isAborted = false;
   /** Set if a WATCH was rejected. */
   private watchFailed = false;
   watched: Watched[] = [];
 
-  /**
-   * `allowsCrossSlot` returns whether the transaction's keys may be in several slots. `layout` returns the
-   * topology's layout version, which changes whenever keys may have moved.
-   */
+  /** `allowsCrossSlot` returns whether the transaction's keys may be in several slots. */
   constructor(
     private readonly allowsCrossSlot: () => boolean,
-    private readonly layout: () => number,
     account: MemoryAccount,
   ) {
     this.memory = new Reservation(account);
@@ -92,14 +80,6 @@ export class Transaction {
 
   get isOpen(): boolean {
     return this.requests !== undefined;
-  }
-
-  /**
-   * Whether EXEC will need more than one slot, or may be sent to a slot that has lost some of the keys since
-   * they were queued.
-   */
-  get mayBeCrossSlot(): boolean {
-    return isCrossSlot(this) || this.layout() !== this.layoutAtMulti;
   }
 
   /** Whether this node has work left to do for a queued command after the slots have replied. */
@@ -110,7 +90,6 @@ export class Transaction {
   begin(): Reply {
     if (this.isOpen) return error('ERR MULTI calls can not be nested');
     this.requests = [];
-    this.layoutAtMulti = this.layout();
     return OK;
   }
 
@@ -146,21 +125,20 @@ export class Transaction {
   queueInTables(request: Request, table: TableInfo, others: readonly TableInfo[]): Reply {
     this.otherTables ??= new Map();
     this.otherTables.set(request, others);
-    return this.queue(request, MULTIPLE_SLOTS, table);
+    return this.queue(request, undefined, table);
   }
 
   /**
-   * Queues a command. `target` is the Raft group of its keys, undefined if it has no keys, or the error that
+   * Queues a command. `target` is the Raft group of its keys if the transaction is limited to one, or the error that
    * excludes it from the transaction.
    */
   queue(
     request: Request,
-    target: number | typeof MULTIPLE_SLOTS | Reply | undefined,
+    target: number | Reply | undefined,
     table: TableInfo | undefined,
   ): Reply {
     if (typeof target === 'object') return this.abortWith(target);
-    const isOtherSlot = target !== undefined && this.groupIds.size > 0 && !this.groupIds.has(target);
-    if (isOtherSlot && !this.allowsCrossSlot()) return this.abortWith(CROSS_SLOT);
+    if (target !== undefined && target !== (this.groupId ?? target)) return this.abortWith(CROSS_SLOT);
     for (const arg of request.argv) this.bytes += arg.length;
     if (this.bytes > QUEUED_BYTES_MAX) return this.abortWith(TOO_LARGE);
     const { account, bytes: heldBytes } = this.memory;
@@ -169,7 +147,7 @@ export class Transaction {
       if (!account.hasRoom(neededBytes - heldBytes)) return this.abortWith(error(account.reject()));
       this.memory.resize(neededBytes);
     }
-    if (target !== undefined) this.groupIds.add(target);
+    this.groupId ??= target;
     invariant(this.requests !== undefined, 'a command was queued outside a transaction', {
       name: request.spec.name,
     });
@@ -188,7 +166,7 @@ export class Transaction {
   }
 
   /** Implements WATCH by fetching a token from each slot that holds some of the keys. */
-  async watchKeys({ spec, argv, keys }: Request, table: TableInfo, queue: SessionQueue): Promise<Reply> {
+  async watchKeys({ spec, argv, keys }: Request, table: TableInfo, queue: Pipeline): Promise<Reply> {
     if (this.isOpen) return error('ERR WATCH inside MULTI is not allowed');
     const results = await sendToSlots(queue, table, 'read', (latest) =>
       [...Map.groupBy(keys, (key) => groupIdOfKey(latest, key))].map(([groupId, slotKeys]) => ({
@@ -214,12 +192,13 @@ export class Transaction {
 
   /** Ends the transaction for EXEC, and returns either the commands to run or an error reply. */
   takeForExec(): QueuedTransaction | Reply {
-    const { requests, tables, groupIds, isAborted, watchFailed, watched, otherTables } = this;
+    const { requests, tables, groupId, isAborted, watchFailed, watched, otherTables } = this;
     // As in Redis, keys stay watched after this error and after the corresponding error of DISCARD.
     if (requests === undefined) return error('ERR EXEC without MULTI');
     this.end();
-    if (isCrossSlot({ groupIds, watched }) && !this.allowsCrossSlot()) return CROSS_SLOT;
-    return isAborted || watchFailed ? ABORTED : { requests, tables, groupIds, watched, otherTables };
+    const isCrossSlot = watched.some((item) => item.groupId !== (groupId ?? watched[0]!.groupId));
+    if (isCrossSlot && !this.allowsCrossSlot()) return CROSS_SLOT;
+    return isAborted || watchFailed ? ABORTED : { requests, tables, watched, otherTables };
   }
 
   discard(): Reply {
@@ -233,7 +212,7 @@ export class Transaction {
     this.tables = [];
     this.otherTables = undefined;
     this.selected = undefined;
-    this.groupIds = new Set();
+    this.groupId = undefined;
     this.bytes = 0;
     this.memory.release();
     this.isAborted = false;
@@ -251,10 +230,4 @@ function joinArgs(argv: Args): Buffer {
     .slice(0, SLOW_LOG_ITEMS_MAX)
     .map((arg) => arg.toString('latin1', 0, SLOW_LOG_ARG_BYTES_MAX));
   return Buffer.from(args.join(' '), 'latin1');
-}
-
-export function isCrossSlot({ groupIds, watched }: Pick<QueuedTransaction, 'groupIds' | 'watched'>): boolean {
-  return (
-    groupIds.has(MULTIPLE_SLOTS) || new Set([...groupIds, ...watched.map(({ groupId }) => groupId)]).size > 1
-  );
 }

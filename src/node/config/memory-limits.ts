@@ -49,7 +49,6 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
   for (const account of [
     memory.scriptCache,
     memory.scriptTexts,
-    memory.scriptRoutes,
     memory.pubsubBacklog,
     memory.pubsubDeliveries,
   ])

@@ -13,7 +13,7 @@ import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import type { Replicas } from '../replicas/replicas.js';
 import { toReportedConfiguration } from '../topology/members.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { findUnresolvedTables } from '../txn/dropping-tables.js';
+import { findUnresolvedTables } from '../mixed-cluster/dropping-tables.js';
 import type { HealthMonitor } from './health-monitor.js';
 import { type SlotSize, SlotSizes } from './slot-sizes.js';
 

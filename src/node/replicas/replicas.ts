@@ -315,7 +315,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
 
   execute(groupId: number, incoming: SlotRequest<Reply, Payload>, expectedTerm: number): void {
     const { body } = incoming;
-    if (body.kind === 'distTxn') return this.deps.distTxns().begin(groupId, incoming, body, expectedTerm);
+    if (body.kind === 'distTxn') return this.deps.distTxns().execute(groupId, incoming, body, expectedTerm);
     const request = incoming as SlotRequest<Reply>;
     if (body.kind === 'step' && body.command.kind === 'isOpen' && request.kind === 'write')
       return this.deps.distTxns().checkTxnStatus(groupId, request, body.command.txnId, expectedTerm);

@@ -15,6 +15,8 @@ import type { Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { EntryExecution } from '../../slot/apply/entry-execution.js';
 import { type TermHistory, type TermProgress, UNKNOWN_PROGRESS } from '../../slot/apply/term-history.js';
+import { isOnlyPart, type ResolveCommand } from '../../slot/model/internal-commands.js';
+import type { WriteId } from '../../slot/model/receipts.js';
 import type { RejectionReason } from '../../slot/requests/request.js';
 import type { SlotOutcomes } from '../../slot/slot-deps.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -33,12 +35,22 @@ interface AppliedRange {
   readonly isSealed: boolean;
 }
 
+interface AppliedWrite {
+  readonly id: WriteId;
+  readonly logPosition: LogPosition;
+  readonly replies: readonly Reply[];
+}
+
 /** Each start of a peer is a new origin. Beyond this many, all are forgotten. */
 const ORIGINS_MAX = 16_384;
 const CLOSED_REPLICAS_MAX = 1024;
 
 export class WriteOutcomes implements SlotOutcomes<Reply> {
   readonly vetting: ReadVetting;
+  /** Told when a local replica resolves its part of the transaction with this id. */
+  readonly resolutionListeners = new Map<string, (commits: boolean) => void>();
+  /** The writes in unresolved parts, by group and transaction. They are retained only if the transaction commits. */
+  private readonly unresolved = new Map<number, Map<string, AppliedWrite[]>>();
   /** What the most recently destroyed replicas had applied, by group id. A merge destroys all replicas of a group. */
   private readonly closed = new Map<number, AppliedRange>();
 
@@ -53,14 +65,41 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
   }
 
   /** Retains the replies to the forwarded writes in a committed entry. */
-  onApplied(logPosition: LogPosition, { entry, replies }: EntryExecution<Reply>): void {
+  onApplied(logPosition: LogPosition, { entry, replies }: EntryExecution<Reply>, groupId: number): void {
     for (const { id, bodyIndex, replies: precomputed } of entry.receipts ?? []) {
       const own = replies[bodyIndex]!;
-      // A commit fails if its transaction has lost its locks. The transaction has then had no effect.
-      if (entry.bodies[bodyIndex]!.kind === 'step' && own[0]!.kind === 'error') continue;
-      this.retained.add(id, logPosition, precomputed?.map(toRawReply) ?? own);
+      const body = entry.bodies[bodyIndex]!;
+      // A two-phase commit fails if its transaction has lost its locks. The transaction has then had no effect.
+      if (body.kind === 'step' && own[0]!.kind === 'error') continue;
+      const write = { id, logPosition, replies: precomputed?.map(toRawReply) ?? own };
+      if (body.kind !== 'step' || body.command.kind !== 'part' || isOnlyPart(body.command)) this.retain(write);
+      else this.unresolved.getOrInsertComputed(groupId, () => new Map()).getOrInsert(body.command.txnId, []).push(write);
     }
+    entry.bodies.forEach((body, at) => {
+      const reply = replies[at]![0];
+      if (body.kind === 'step' && body.command.kind === 'resolve' && reply?.kind === 'integer' && reply.value === 1)
+        this.onResolved(groupId, body.command);
+    });
     if (this.retained.originCount > ORIGINS_MAX) this.startOver();
+  }
+
+  private onResolved(groupId: number, { txnId, commits }: ResolveCommand): void {
+    const parts = this.unresolved.get(groupId);
+    if (commits) for (const write of parts?.get(txnId) ?? []) this.retain(write);
+    parts?.delete(txnId);
+    this.resolutionListeners.get(txnId)?.(commits);
+  }
+
+  private retain({ id, logPosition, replies }: AppliedWrite): void {
+    this.retained.add(id, logPosition, replies);
+  }
+
+  /** Returns the sequence numbers of an origin's writes that depend on an unresolved part. */
+  private findUnresolved(slot: NodeSlot | undefined, origin: number): ReadonlySet<number> {
+    const parts = slot && this.unresolved.get(slot.descriptor.groupId);
+    // A snapshot may have resolved a part.
+    for (const txnId of parts?.keys() ?? []) if (!slot!.state.locks.hasLockHolder(txnId)) parts!.delete(txnId);
+    return new Set([...(parts?.values() ?? [])].flat().flatMap(({ id }) => (id.origin === origin ? id.sequence : [])));
   }
 
   /** Keeps a rejection that the client will see, so that its session's next write takes it into the log. */
@@ -79,7 +118,11 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
   }
 
   onReplicaDestroyed(slot: NodeSlot): void {
-    this.closed.set(slot.descriptor.groupId, appliedRangeOf(slot));
+    const range = appliedRangeOf(slot);
+    // This node will never learn the outcome of an unresolved part.
+    const hasUnresolved = (this.unresolved.get(slot.descriptor.groupId)?.size ?? 0) > 0;
+    this.unresolved.delete(slot.descriptor.groupId);
+    this.closed.set(slot.descriptor.groupId, hasUnresolved ? { ...range, after: slot.appliedPosition } : range);
     if (this.closed.size > CLOSED_REPLICAS_MAX) this.closed.delete(this.closed.keys().next().value!);
   }
 
@@ -92,7 +135,9 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
     const hasAllEntries = range !== undefined && (range.after.term < term || range.after.index <= afterIndex);
     const found = this.retained.find(origin, sequences);
     const evictedUpTo = this.retained.evictedUpTo(origin);
+    const unresolved = this.findUnresolved(slot, origin);
     return sequences.flatMap((sequence): WriteVerdict | [] => {
+      if (unresolved.has(sequence)) return [];
       const write = found.get(sequence);
       if (write !== undefined && write.replies.length > 0)
         return { kind: 'done', sequence, replies: write.replies, logPosition: write.logPosition };

@@ -417,7 +417,7 @@ export class Forwarder {
       if (outcome.kind === 'rejected') this.local.outcomes.onRejected(request, outcome.reason);
       if (
         outcome.kind === 'done' &&
-        request.acceptsMultipartReply &&
+        (request.acceptsMultipartReply || (body.kind === 'distTxn' && outcome.replies.length === 1)) &&
         LargeReplies.isLarge(outcome.replies[0]!)
       )
         return this.largeReplies.send(

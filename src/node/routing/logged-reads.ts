@@ -24,7 +24,7 @@ export function startsWithReadsToLog(queue: readonly WaitingRequest[]): boolean 
 }
 
 function mayBeLogged({ source }: WaitingRequest): boolean {
-  const spec = source.command?.spec;
+  const { spec } = source;
   if (spec === undefined || source.allowFollowerRead || spec.policy?.request === 'all_shards') return false;
   // The leader's trial run must predict the read's cost, so that cost may depend only on the declared keys.
   return (

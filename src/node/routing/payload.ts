@@ -7,15 +7,16 @@
  *
  * A cross-slot transaction is encoded as:
  *
- *     unit                       this name and the next two start with a zero byte
+ *     unit [sizes]               this name and the next two start with a zero byte; sizes is a list of varints
  *     watched groupId token key ...
  *     table tableId              the table of the following commands, up to the next `table`
  *     the commands
  *
- * The previous release uses the same encoding, so it must not change.
+ * The previous release uses the same encoding without `sizes`, so it must not change.
  */
 
 import { NO_TOUCH, withFlag } from '../../slot/model/call-flags.js';
+import { decodeList } from '../../slot/model/list-codec.js';
 import type { CommandBatch, RequestBody, WatchedKeys } from '../../slot/model/request-body.js';
 import {
   bodyFromCommands,
@@ -24,7 +25,8 @@ import {
   encodeCall,
 } from '../../slot/model/request-body-codec.js';
 import type { Argv } from '../../slot/model/state-machine.js';
-import { FormatError } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { sumOf } from '../../util/lists.js';
 import type { DistTxn, TableCommand, Watched } from './dist-txn.js';
 
 /** The commands for one slot (shard), or a cross-slot transaction, which the encoding calls `unit`. */
@@ -53,7 +55,7 @@ export function encodePayload(payload: Payload): readonly Argv[] {
 export function decodePayload(kind: CommandBatch['kind'], encoded: readonly Argv[]): Payload {
   const name = encoded[0]?.[0];
   if (kind === 'pipelined' || name === undefined) return bodyFromCommands(kind, encoded);
-  if (name.equals(DIST_TXN)) return decodeDistTxn(encoded.slice(1));
+  if (name.equals(DIST_TXN)) return decodeDistTxn(encoded.slice(1), encoded[0]![1]);
   if (!name.equals(WATCH)) return bodyFromCommands(kind, encoded);
   const watches = encoded.filter(([first]) => first?.equals(WATCH));
   const body = bodyFromCommands(kind, encoded.slice(watches.length));
@@ -66,16 +68,17 @@ export function withNoTouch<P extends Payload>(payload: P): P {
   return { ...payload, commands: payload.commands.map((command) => withFlag(command, NO_TOUCH)) };
 }
 
-function encodeDistTxn({ watched, commands }: DistTxn): readonly Argv[] {
+function encodeDistTxn({ watched, commands, unitSizes }: DistTxn): readonly Argv[] {
   const watches = watched.map(({ groupId, token, keys }) => [WATCHED, toArg(groupId), toArg(token), ...keys]);
   const tableCommands = commands.flatMap(({ tableId, ...call }, at) => {
     const encoded = encodeCall(call);
     return tableId === commands[at - 1]?.tableId ? [encoded] : [[TABLE, toArg(tableId)], encoded];
   });
-  return [[DIST_TXN], ...watches, ...tableCommands];
+  const sizes = unitSizes?.reduce((out, size) => out.varint(size), new ByteWriter().varint(unitSizes.length));
+  return [sizes === undefined ? [DIST_TXN] : [DIST_TXN, sizes.finish()], ...watches, ...tableCommands];
 }
 
-function decodeDistTxn(encoded: readonly Argv[]): DistTxn {
+function decodeDistTxn(encoded: readonly Argv[], sizes: Buffer | undefined): DistTxn {
   const watched: Watched[] = [];
   const commands: TableCommand[] = [];
   let tableId = 0;
@@ -85,7 +88,10 @@ function decodeDistTxn(encoded: readonly Argv[]): DistTxn {
     else if (name?.equals(TABLE)) tableId = parseNumber(first);
     else commands.push({ tableId, ...decodeCall(argv) });
   }
-  return { kind: 'distTxn', watched, commands };
+  if (sizes === undefined) return { kind: 'distTxn', watched, commands };
+  const unitSizes = decodeList(new ByteReader(sizes), (input) => input.varint());
+  if (sumOf(unitSizes, (size) => size) !== commands.length) throw new FormatError('the units of a pipeline do not match its commands');
+  return { kind: 'distTxn', watched, commands, unitSizes };
 }
 
 function decodeWatchedKeys([token, ...keys]: Argv): WatchedKeys {
@@ -106,6 +112,7 @@ function parseNumber(arg: Buffer | undefined): number {
 
 /** Returns whether the result of a read is a single reply for a client or a query, which may be replaced by an error. */
 export function acceptsErrorReply(body: Payload): boolean {
+  if (body.kind === 'distTxn') return (body.unitSizes?.[0] ?? body.commands.length) === 1;
   return isSearch(body) || (body.kind === 'pipelined' && body.commands.length === 1);
 }
 

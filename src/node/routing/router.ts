@@ -20,7 +20,7 @@ export interface RoutingNode {
    * Returns the topology used for routing. It is only a hint, because it includes splits and merges that
    * slots have reported but the placement manager has not published yet.
    */
-  topology(): Pick<TopologyView, 'epoch' | 'layout' | 'tableById' | 'expectedRange'>;
+  topology(): Pick<TopologyView, 'epoch' | 'layout' | 'featureLevel' | 'tableById' | 'expectedRange'>;
   /** Returns the topology exactly as the placement manager has published it. */
   publishedTopology(): Pick<TopologyView, 'isGroupGone'>;
   /**

@@ -1,14 +1,13 @@
 /**
- * Scatter-gather for commands that span slots (shards): splits a command into one part per slot, and merges
- * the replies according to the command's policy (Redis' `request_policy` and `response_policy` command tips).
+ * Decides which slots a command needs, and runs the commands without keys that go to each slot separately. Their replies
+ * are merged according to the command's policy (Redis' `request_policy` and `response_policy` command tips).
  *
- * Each part is atomic, but the command as a whole is not. If one part of a write is rejected while another
- * may have run, the overall outcome is `unknown`, not `rejected`.
+ * Such a command is not atomic. If one part of a write is rejected while another may have run, the outcome is `unknown`.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandSpec, ShardPolicy } from '../../commands/core/command-spec.js';
-import { isRead, isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
+import { isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
 import { parseInterval } from '../../commands/keys/key-intervals.js';
 import { concatLists } from '../../resp/packer.js';
 import { array, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
@@ -16,7 +15,6 @@ import type { Random } from '../../runtime/random.js';
 import type { Interval } from '../../slot/model/position.js';
 import { isByRange, slotOfKey, type TableSlots } from '../../slot/model/table-layout.js';
 import { invariant } from '../../util/assert.js';
-import { pushAll } from '../../util/lists.js';
 import { outcomeToReply } from './error-replies.js';
 import { findAnyKey, scanAllKeys } from './keys-scan.js';
 import type { RouteOutcome } from './route.js';
@@ -26,17 +24,15 @@ import type { StepScheduler } from './step-loop.js';
 export interface SlotPart {
   readonly slot: number;
   readonly argv: Args;
-  /** For each key in this part, its index among the keys of the original command. */
-  readonly keyIndexes: readonly number[];
 }
 
 /**
  * The slots that a command goes to:
  * - `one`: a single slot.
- * - `parts`: several slots in parallel, each with its own part of the command.
+ * - `parts`: several slots in parallel.
  * - `scan`: a SCAN, starting in the slot that its cursor points to.
  * - `range`: a TALUS.RANGE over an interval of key names.
- * - `crossSlot`: several slots at once. The command cannot be split, so it needs a cross-slot transaction.
+ * - `crossSlot`: several slots at once, in a transaction.
  */
 export type Plan =
   | { readonly kind: 'one'; readonly slot: number }
@@ -44,7 +40,6 @@ export type Plan =
       readonly kind: 'parts';
       readonly parts: readonly SlotPart[];
       readonly policy: ShardPolicy;
-      readonly keyCount: number;
     }
   | { readonly kind: 'scan'; readonly slot: number }
   /** Read the slots one by one until the page is full (`node/routing/range-scan.ts`). */
@@ -57,17 +52,8 @@ export function planRequest(request: Request, table: TableSlots): Plan {
   if (keys.length === 0) return planWithoutKeys(request, table);
   const first = slotOfKey(table, keys[0]!);
   if (keys.length === 1 && spec.keyPatterns === undefined) return { kind: 'one', slot: first };
-  const slotOfEach = keys.map((key) => slotOfKey(table, key));
-  if (slotOfEach.every((slot) => slot === first) && undeclaredKeysAreInSlot(request, first, table)) {
-    return { kind: 'one', slot: first };
-  }
-  if (spec.policy?.request !== 'multi_shard') return { kind: 'crossSlot' };
-  return {
-    kind: 'parts',
-    parts: splitBySlot(request, slotOfEach),
-    policy: spec.policy,
-    keyCount: keys.length,
-  };
+  const isOneSlot = keys.every((key) => slotOfKey(table, key) === first) && undeclaredKeysAreInSlot(request, first, table);
+  return isOneSlot ? { kind: 'one', slot: first } : { kind: 'crossSlot' };
 }
 
 /** Returns whether the keys that the command reads without declaring them also belong to this slot. */
@@ -84,29 +70,13 @@ function planWithoutKeys({ spec, argv }: Request, table: TableSlots): Plan {
     return planWithoutKeys(resolveCommand(spec.delegate(argv, isByRange(table)).argv) as Request, table);
   if (spec.policy?.request === 'all_shards') {
     const slots = slotsInRange(table, spec.routing === 'listKeys' ? patternRange(table, argv[1]) : undefined);
-    const parts = slots.map((slot) => ({ slot, argv, keyIndexes: [] }));
-    return { kind: 'parts', parts, policy: spec.policy, keyCount: 0 };
+    const parts = slots.map((slot) => ({ slot, argv }));
+    return { kind: 'parts', parts, policy: spec.policy };
   }
   if (spec.routing === 'scan') return { kind: 'scan', slot: findCursorSlot(table, argv) };
   if (spec.routing === 'range' && isByRange(table))
     return { kind: 'range', interval: parseInterval(argv[1]!, argv[2]!) };
   return { kind: 'one', slot: 0 };
-}
-
-function splitBySlot({ spec, argv }: Request, slotOfEach: readonly number[]): SlotPart[] {
-  const { first, step } = spec.keys!.range;
-  const parts = new Map<number, { argv: Buffer[]; keyIndexes: number[] }>();
-  slotOfEach.forEach((slot, keyIndex) => {
-    let part = parts.get(slot);
-    if (part === undefined) {
-      part = { argv: [...argv.slice(0, first)], keyIndexes: [] };
-      parts.set(slot, part);
-    }
-    const at = first + keyIndex * step;
-    pushAll(part.argv, argv.slice(at, at + step));
-    part.keyIndexes.push(keyIndex);
-  });
-  return [...parts].map(([slot, part]) => ({ slot, ...part }));
 }
 
 /** Sends one part of a command. `part` is its index in the plan's `parts`. */
@@ -126,7 +96,7 @@ export function planOverTables(
   });
   const parts = tableParts.map(({ part }) => part);
   return {
-    plan: { kind: 'parts', parts, policy: spec.policy!, keyCount: 0 },
+    plan: { kind: 'parts', parts, policy: spec.policy! },
     tableOf: (part) => tableParts[part]!.table,
   };
 }
@@ -139,18 +109,8 @@ export function scatterGather(
   send: SendPart,
   onReply: (reply: Reply) => void,
   isByRange: (part: number) => boolean,
-  /**
-   * Restarts the whole read after a part was rejected as `moved`. Returns false if it did not restart the
-   * read, in which case the client gets the rejection.
-   */
-  restart: () => boolean,
 ): void {
-  const finish = (outcome: RouteOutcome, all: readonly RouteOutcome[] = [outcome]): void => {
-    const isMoved =
-      isRead(spec) &&
-      all.some((partOutcome) => partOutcome.kind === 'rejected' && partOutcome.reason === 'moved');
-    if (!isMoved || !restart()) onReply(outcomeToReply(outcome));
-  };
+  const finish = (outcome: RouteOutcome): void => onReply(outcomeToReply(outcome));
   gather(
     plan.parts,
     ({ argv }, at, onDone) => {
@@ -163,7 +123,7 @@ export function scatterGather(
       const foundNone =
         spec.routing === 'randomKey' && merged.kind === 'done' && merged.replies[0]?.kind === 'null';
       if (foundNone) findAnyKey({ count: plan.parts.length, scheduler, isByRange, send }, random, finish);
-      else finish(merged, outcomes);
+      else finish(merged);
     },
   );
 }
@@ -171,7 +131,7 @@ export function scatterGather(
 /**
  * Starts all parts. When the last one completes, calls `done` with their outcomes in the order of `parts`.
  */
-export function gather(
+function gather(
   parts: readonly SlotPart[],
   start: (part: SlotPart, at: number, onDone: (outcome: RouteOutcome) => void) => void,
   done: (outcomes: readonly RouteOutcome[]) => void,
@@ -194,7 +154,7 @@ const PARTIAL: RouteOutcome = { kind: 'unknown', reason: 'partial' };
  * Merges the outcomes of the parts, given in the order of `parts`. `random` picks the reply when one part
  * replies for all, as with RANDOMKEY.
  */
-export function mergeOutcomes(
+function mergeOutcomes(
   spec: CommandSpec,
   plan: Plan & { kind: 'parts' },
   outcomes: readonly RouteOutcome[],
@@ -202,6 +162,8 @@ export function mergeOutcomes(
 ): RouteOutcome {
   const failed = outcomes.filter((outcome) => outcome.kind !== 'done');
   if (failed.length === 0) return mergeDone(spec, plan, outcomes.map(firstReply), random);
+  // The caller repeats the whole command, which does no harm.
+  if (failed.every((outcome) => outcome.kind === 'rejected' && outcome.reason === 'moved')) return failed[0]!;
   const allRejected = outcomes.every((outcome) => outcome.kind === 'rejected');
   if (allRejected || (!isWrite(spec) && failed[0]!.kind === 'rejected')) return failed[0]!;
   return failed.find((outcome) => outcome.kind === 'unknown') ?? PARTIAL;
@@ -241,7 +203,7 @@ function mergeReplies(plan: Plan & { kind: 'parts' }, replies: readonly Reply[],
     case 'special':
       return pickRandomKey(replies, random);
     case 'concat':
-      return plan.keyCount === 0 ? concatLists('array', replies) : array(mergeInKeyOrder(plan, replies));
+      return concatLists('array', replies);
   }
 }
 
@@ -256,16 +218,4 @@ function mergeScriptExists(replies: readonly Reply[]): Reply[] {
 function pickRandomKey(replies: readonly Reply[], random: Random): Reply {
   const found = replies.filter((reply) => reply.kind !== 'null');
   return found[random.below(Math.max(1, found.length))] ?? NULL;
-}
-
-/** Returns the items of all replies, in the order of the command's keys. */
-function mergeInKeyOrder(plan: Plan & { kind: 'parts' }, replies: readonly Reply[]): Reply[] {
-  const lists = replies.map((reply) => (reply.kind === 'array' ? reply.items : []));
-  const ordered: Reply[] = new Array(plan.keyCount);
-  lists.forEach((items, part) => {
-    items.forEach((item, i) => {
-      ordered[plan.parts[part]!.keyIndexes[i]!] = item;
-    });
-  });
-  return ordered;
 }

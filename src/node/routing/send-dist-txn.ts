@@ -1,117 +1,87 @@
 /**
- * Sends a cross-slot transaction (one whose keys are in several shards) from a client's session to the node
- * that will run it, and retries it when that is safe. That node is the leader of the coordinator slot,
- * normally the slot with most of the keys. The commit protocol is in `node/txn/coordinator.ts`.
+ * Sends a batch of units from a client's node to the node that runs it as a transaction (`node/txn/transactions.ts`), and
+ * sends it again when that is safe.
  */
+import { PARTS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
-import type { CommandSpec } from '../../commands/core/command-spec.js';
-import { isWrite, type Request } from '../../commands/core/command-table.js';
+import { isWrite } from '../../commands/core/command-table.js';
 import { pause } from '../../runtime/env.js';
+import { ONE_SLOT } from '../../slot/model/call-flags.js';
 import { groupIdOfKey } from '../../slot/model/table-layout.js';
-import type { ScriptUser } from '../../slot/model/txn.js';
-import type { TopologyView } from '../topology/topology-view.js';
-import { chooseCoordinator, type Watched } from './dist-txn.js';
-import type { RouteOutcome } from './route.js';
+import type { DistTxn, TableCommand } from './dist-txn.js';
+import { REROUTE_PAUSE_MS, type RouteOutcome } from './route.js';
 import type { Router } from './router.js';
-import type { RequestSender } from './session-queue.js';
-import { sendToSlot } from './session-queue.js';
-
-/** One command of a cross-slot transaction. */
-export interface DistTxnCommand {
-  readonly table: TableInfo;
-  readonly request: Request;
-}
+import { type SessionQueue, sendToSlot } from './session-queue.js';
+import type { PipelineClient, Unit, UnitCommand } from './unit.js';
 
 /**
- * Returns the user whose permissions a script runs with, or undefined if the user is unrestricted or the
- * command is not a script.
- */
-export type ScriptUserOf = (spec: CommandSpec, table: TableInfo) => ScriptUser | undefined;
-
-/**
- * Maximum number of attempts for a read-only transaction whose reply is lost. Retrying is safe because the
- * transaction changes nothing.
- */
-const READ_ATTEMPTS_MAX = 3;
-
-/** The components of the client's node that are needed to send a transaction. */
-export interface SendDistTxnDeps {
-  readonly router: Pick<Router, 'env' | 'settings' | 'nodeId' | 'leaders'>;
-  topology(): Pick<TopologyView, 'tableById'>;
-}
-
-/** Delay before a rejected transaction is sent again. */
-const RETRY_DELAY_MS = 20;
-
-/**
- * Sends the transaction after all earlier requests of the session have completed. The caller must hold back
- * later requests until this resolves.
- *
- * A transaction that was rejected as `moved` (after a split or merge) or `timeout` had no effect, so it is
- * retried with the current topology until the deadline. After an unknown outcome, only a read-only
- * transaction is retried.
+ * A transaction that was rejected as `moved` or `timeout` has had no effect. The first is retried until the no-leader timeout,
+ * and so is the second if `isPatient` is set. `isPrefix` says that the replies may end after any unit.
  */
 export async function sendDistTxn(
-  deps: SendDistTxnDeps,
-  queue: RequestSender,
-  txnCommands: readonly DistTxnCommand[],
-  scriptUser: ScriptUserOf,
-  watched: readonly Watched[] = [],
-): Promise<RouteOutcome> {
-  await new Promise<void>((resolve) => queue.afterPendingRequests(resolve));
-  queue.onDistTxn?.(txnCommands.map(({ request }) => request));
-  const { env, settings } = deps.router;
-  const deadlineMs = env.monotonicMs() + settings.noLeaderTimeoutMs;
-  const isReadOnly = !txnCommands.some(({ request }) => isWrite(request.spec));
-  const isLedLocally = (groupId: number): boolean =>
-    isReadOnly && deps.router.leaders.get(groupId)?.nodeId === deps.router.nodeId;
-  for (let attempt = 1; ;) {
-    const currentCommands = txnCommands.map((command) => ({
-      ...command,
-      table: deps.topology().tableById(command.table.tableId) ?? command.table,
-    }));
-    const outcome = await sendToCoordinator(queue, currentCommands, scriptUser, watched, isLedLocally);
-    const reason = outcome.kind === 'rejected' ? outcome.reason : undefined;
+  queue: SessionQueue,
+  units: readonly Unit[],
+  client: PipelineClient,
+  isPatient: boolean,
+): Promise<RouteOutcome & { readonly isPrefix?: boolean }> {
+  const { env, settings, node } = queue.router;
+  const deadlineMs = env.cachedMonotonicMs() + settings.noLeaderTimeoutMs;
+  const commands = units.length === 1 ? units[0]!.commands : units.flatMap((unit) => unit.commands);
+  const kind = units.some((unit) => unit.kind === 'write') ? 'write' : 'read';
+  for (;;) {
+    const topology = node.topology();
+    const hasParts = topology.featureLevel >= PARTS_LEVEL;
+    if (!hasParts) queue.onUntrackedReads?.(commands.map(({ request }) => request));
+    const distTxn: DistTxn = {
+      kind: 'distTxn',
+      watched: units[0]!.watched,
+      commands: commands.map((command) => toTableCommand(command, client, hasParts)),
+      ...(hasParts && units.length > 1 && { unitSizes: units.map((unit) => unit.commands.length) }),
+    };
+    const outcome = await sendToSlot(queue, chooseAnchor(queue.router, commands, distTxn), kind, distTxn);
+    if (outcome.kind !== 'rejected') return distTxn.unitSizes ? { ...outcome, isPrefix: true } : outcome;
     // A WATCH token is valid only in the slot that issued it, so keys that have moved count as modified.
-    if (reason === 'moved' && watched.length > 0) return { kind: 'rejected', reason: 'watchConflict' };
-    // Do not retry if a table was dropped.
-    if (
-      reason === 'moved' &&
-      currentCommands.some(({ table }) => deps.topology().tableById(table.tableId) === undefined)
-    )
-      return outcome;
-    // The transaction had no effect: one of its slots changed its leader, or was split or merged.
-    if ((reason === 'moved' || reason === 'timeout') && env.monotonicMs() < deadlineMs) {
-      await pause(env, RETRY_DELAY_MS);
-      continue;
-    }
-    if (outcome.kind !== 'unknown' || !isReadOnly) return outcome;
-    if (attempt++ === READ_ATTEMPTS_MAX) return { kind: 'rejected', reason: 'timeout' };
+    if (outcome.reason === 'moved' && distTxn.watched.length > 0) return { kind: 'rejected', reason: 'watchConflict' };
+    const hasTables = commands.every(({ table }) => node.topology().tableById(table.tableId) !== undefined);
+    const mayRetry = outcome.reason === 'moved' || (outcome.reason === 'timeout' && isPatient);
+    if (!mayRetry || !hasTables || env.monotonicMs() >= deadlineMs) return outcome;
+    await pause(env, REROUTE_PAUSE_MS);
   }
 }
 
-function sendToCoordinator(
-  queue: RequestSender,
-  txnCommands: readonly DistTxnCommand[],
-  scriptUser: ScriptUserOf,
-  watched: readonly Watched[],
-  isLedLocally: (groupId: number) => boolean,
-): Promise<RouteOutcome> {
-  // Scripts and functions are looked up in the coordinator slot, so the coordinator must belong to the
-  // script's table. Otherwise a quorum table is preferred to an async one, because it can hide a failover.
-  const scriptTable = txnCommands.find(({ request }) => request.spec.group === 'scripting')?.table;
-  const preferred = txnCommands.filter(({ table }) =>
-    scriptTable === undefined ? table.mode !== 'async' : table === scriptTable,
-  );
-  const candidates = preferred.length > 0 ? preferred : txnCommands;
-  const isUnrestricted = scriptTable === undefined && candidates.length === txnCommands.length;
-  const groupIds = [
-    ...candidates.flatMap(({ table, request }) => request.keys.map((key) => groupIdOfKey(table, key))),
-    ...(isUnrestricted ? watched.flatMap(({ groupId, keys }) => keys.map(() => groupId)) : []),
-  ];
-  const coordinator = chooseCoordinator(groupIds, isLedLocally) ?? candidates[0]!.table.groups[0]!.groupId;
-  const commands = txnCommands.map(({ table, request: { spec, argv } }) => {
-    return { tableId: table.tableId, argv, user: scriptUser(spec, table) };
-  });
-  return sendToSlot(queue, coordinator, 'write', { kind: 'distTxn', watched, commands });
+function toTableCommand({ table, request: { spec, argv } }: UnitCommand, client: PipelineClient, hasParts: boolean): TableCommand {
+  const { tableId } = table;
+  if (spec.scripts === undefined) return { tableId, argv };
+  return { tableId, argv, user: client.scriptUser(spec, table), flags: client.isConfined && hasParts ? ONE_SLOT : undefined };
+}
+
+/**
+ * Returns the slot whose leader runs the transaction, and whose log records its outcome. That is its only slot, if it
+ * declares keys in just one. Any other transaction goes to the node that leads the table's first available slot, where it can
+ * share a batch with those that it would otherwise compete with.
+ */
+function chooseAnchor({ node, leaders }: Router, commands: readonly UnitCommand[], { watched }: DistTxn): number {
+  // Scripts and functions are looked up in the anchor. Only a quorum table can hide a failover.
+  const main =
+    commands.find(({ request }) => request.spec.group === 'scripting') ??
+    commands.find(({ table }) => table.mode !== 'async') ??
+    commands[0];
+  if (main === undefined) return watched[0]!.groupId;
+  const table: TableInfo = node.topology().tableById(main.table.tableId) ?? main.table;
+  const home = table.groups.find(({ groupId }) => leaders.get(groupId) !== undefined)?.groupId;
+  const homeNodeId = home && leaders.get(home)!.nodeId;
+  let only: number | undefined;
+  let isOnly = true;
+  // A slot that is written has a part anyway.
+  for (const wantsWrite of [true, false])
+    for (const { table: own, request } of commands) {
+      if (own.tableId !== table.tableId || isWrite(request.spec) !== wantsWrite) continue;
+      for (const key of request.keys) {
+        const groupId = groupIdOfKey(table, key);
+        if (home === undefined || leaders.get(groupId)?.nodeId === homeNodeId) return groupId;
+        only ??= groupId;
+        isOnly &&= groupId === only;
+      }
+    }
+  return (isOnly ? only : undefined) ?? home ?? table.groups[0]!.groupId;
 }

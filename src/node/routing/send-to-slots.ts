@@ -5,8 +5,7 @@
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/core/command-spec.js';
 import { pause } from '../../runtime/env.js';
-import { REROUTE_PAUSE_MS } from './reroute.js';
-import type { RouteOutcome } from './route.js';
+import { REROUTE_PAUSE_MS, type RouteOutcome } from './route.js';
 import { type SessionQueue, sendToSlot } from './session-queue.js';
 
 export interface SlotCommand {
@@ -20,7 +19,7 @@ export interface SlotCommand {
  * the no-leader timeout expires.
  */
 export async function sendToSlots(
-  queue: SessionQueue,
+  queue: Pick<SessionQueue, 'router' | 'execute'>,
   knownTable: TableInfo,
   kind: 'read' | 'write',
   commandsFor: (table: TableInfo) => readonly SlotCommand[],

@@ -7,18 +7,13 @@ import type { Timer } from '../../runtime/env.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { Outcome } from '../../slot/requests/request.js';
 import { invariant } from '../../util/assert.js';
+import { Queue } from '../../util/queue.js';
 import type { SlotRequestTrace } from '../stats/tracer.js';
 import type { ForwardedRequest, ForwardOutcome } from './attempt.js';
-import { isOvertaken, type LatestSequences, NO_SEQUENCES } from './overtaken.js';
 import type { Payload } from './payload.js';
 import type { Leadership, RouteRequest } from './route.js';
 
 type RequestState =
-  /**
-   * Waiting for the session's earlier requests to complete, because keys have moved since they were sent or
-   * one of them runs exclusively.
-   */
-  | 'held'
   /**
    * Waiting in its slot queue for a leader, or for the requests in flight to a different leader to complete.
    */
@@ -30,12 +25,6 @@ type RequestState =
    * requests in flight.
    */
   | 'retry'
-  /** Its keys have moved to another slot. Waiting until its slot queue has no requests in flight. */
-  | 'moved'
-  /** Waiting for its turn to be rerouted. */
-  | 'rerouting'
-  /** Waiting for its replacement requests to complete. */
-  | 'rerouted'
   | 'completed';
 
 /**
@@ -44,22 +33,14 @@ type RequestState =
  */
 function isValidTransition(next: RequestState, state: RequestState): boolean {
   switch (next) {
-    case 'held':
-      return false;
     case 'queued':
-      return state === 'held' || state === 'retry';
+      return state === 'retry';
     case 'sent':
       return state === 'queued';
     case 'retry':
       return state === 'sent';
-    case 'moved':
-      return state === 'sent' || state === 'queued';
-    case 'rerouting':
-      return state === 'moved' || state === 'queued';
-    case 'rerouted':
-      return state === 'rerouting';
     case 'completed':
-      return state !== 'held' && state !== 'rerouting' && state !== 'completed';
+      return state !== 'completed';
   }
 }
 
@@ -76,10 +57,7 @@ export interface AttemptListener {
  * reuse it, so only one attempt may be in flight at a time.
  */
 export class QueuedRequest implements ForwardedRequest {
-  state: RequestState = 'held';
-  slotQueue: SlotQueue | undefined;
-  /** The request's position in the session's order, or 0 while it is held. */
-  sequence = 0;
+  state: RequestState = 'queued';
   /** How the current attempt is sent. This differs from `source.kind` while a read is being logged. */
   kind: 'read' | 'write';
   mayBeLogged = true;
@@ -91,10 +69,6 @@ export class QueuedRequest implements ForwardedRequest {
   readonly blockingPart: number | undefined;
   readonly expectedRange: Interval | undefined;
   trace: SlotRequestTrace | undefined;
-  /** Whether this request was created to send a rerouted command, or part of one, to its new slot. */
-  readonly isReplacement: boolean;
-  /** The command's place among the session's rerouted commands, which it keeps if it is rerouted again. */
-  rerouteOrder = 0;
   /** The leader to which the request was last sent. */
   leader = NOT_SENT;
   /** The epoch of this node's topology when the request was last sent. */
@@ -107,11 +81,14 @@ export class QueuedRequest implements ForwardedRequest {
   noLeaderDeadlineMs: number | undefined;
   /** A read whose reply was lost is retried until this time. */
   retryUntilMs: number | undefined;
+  /** The outcome of a read that has arrived before that of an earlier read. */
+  earlyOutcome: ForwardOutcome | undefined;
 
   constructor(
     private readonly queue: AttemptListener,
-    readonly groupId: number,
-    readonly arrival: number,
+    readonly slotQueue: SlotQueue,
+    /** The request's position in the session's order. */
+    readonly sequence: number,
     readonly session: string,
     readonly trackingNodeId: number | undefined,
     readonly source: RouteRequest,
@@ -121,7 +98,10 @@ export class QueuedRequest implements ForwardedRequest {
     this.body = source.body;
     this.blockingPart = source.waits;
     this.expectedRange = source.expectedRange;
-    this.isReplacement = source.command?.rerouteDeadlineMs !== undefined;
+  }
+
+  get groupId(): number {
+    return this.slotQueue.groupId;
   }
 
   get isLoggedRead(): boolean {
@@ -146,7 +126,7 @@ export class QueuedRequest implements ForwardedRequest {
 
   onInterrupted(): void {
     this.isInterrupted = true;
-    this.slotQueue!.target = undefined;
+    this.slotQueue.target = undefined;
   }
 
   onForwardOutcome(outcome: ForwardOutcome): void {
@@ -164,48 +144,28 @@ export class SlotQueue {
   isSending = false;
   /** Undefined after an interruption, which keeps further requests from being sent until `inFlight` is 0. */
   target: Leadership | undefined;
-  /** How the latest request was sent, and whether it bypassed the session's hold. */
+  /** How the latest request was sent. */
   kind: 'read' | 'write' = 'read';
-  skippedHold = false;
   loggedReadsInFlight = 0;
   /**
    * The limit on `loggedReadsInFlight`. A declined read wastes everything that was sent behind it, so the limit
    * then starts again at 1 and grows with each success, like TCP's congestion window.
    */
   loggedReadsWindow = Number.POSITIVE_INFINITY;
-  readonly moved: QueuedRequest[] = [];
-  /** The sequence numbers of the newest read and write that have run or may have run. */
-  readonly executed: LatestSequences = { ...NO_SEQUENCES };
-  /** The value of `executed` when the first request in `moved` was rejected. */
-  executedBeforeMoved = NO_SEQUENCES;
-  /** The requests that have run since the first request in `moved` was rejected. */
-  readonly executedSinceMoved: QueuedRequest[] = [];
+  /** The sequence number of the newest request that has run or may have run. */
+  executed = 0;
+  /** The first request that was rejected as `moved` since the queue was last idle. No later one may run. */
+  movedAt = Number.POSITIVE_INFINITY;
+  /** The client's reads in state `sent`, oldest first. Their outcomes are handled in this order. */
+  readonly unanswered = new Queue<QueuedRequest>();
   /** Set while this queue is waiting for a leader. */
   leaderTimer: Timer | undefined;
 
   constructor(readonly groupId: number) {}
 }
 
-export function isIdle({ requests, inFlight, moved }: SlotQueue): boolean {
-  return requests.length === 0 && inFlight === 0 && moved.length === 0;
-}
-
-export function isReroutable({ source }: QueuedRequest): boolean {
-  return source.command !== undefined || source.retryAsDistTxn !== undefined;
-}
-
-/**
- * Returns whether an earlier request has moved. If so, this request must wait, because it may need the same
- * keys in their new slot.
- */
-export function isBehindMoved({ moved }: SlotQueue, { sequence }: QueuedRequest): boolean {
-  return moved.length > 0 && moved.some((other) => other.sequence < sequence);
-}
-
-export function markMoved(slotQueue: SlotQueue, request: QueuedRequest): void {
-  request.transitionTo('moved');
-  if (slotQueue.moved.length === 0) slotQueue.executedBeforeMoved = { ...slotQueue.executed };
-  slotQueue.moved.push(request);
+export function isIdle({ requests, inFlight }: SlotQueue): boolean {
+  return requests.length === 0 && inFlight === 0;
 }
 
 export function markRetry(slotQueue: SlotQueue, request: QueuedRequest): void {
@@ -229,18 +189,13 @@ export function endLoggedRead(
   return !request.mayBeLogged;
 }
 
-export function recordExecuted(slotQueue: SlotQueue, request: QueuedRequest): void {
-  slotQueue.executed[request.kind] = Math.max(slotQueue.executed[request.kind], request.sequence);
-  if (slotQueue.moved.length > 0) slotQueue.executedSinceMoved.push(request);
-}
-
 /**
  * Queues the retries in their original order, ahead of all newer requests. Returns the retries that were
  * overtaken and must be rejected instead.
  */
 export function queueRetries(slotQueue: SlotQueue): readonly QueuedRequest[] {
   const retries = takeFromQueue(slotQueue, ({ state }) => state === 'retry').sort(bySequence);
-  const inOrder = retries.filter((request) => !isOvertaken(request, slotQueue.executed));
+  const inOrder = retries.filter(({ sequence, body }) => sequence > slotQueue.executed || body.kind === 'step');
   for (const request of inOrder) request.transitionTo('queued');
   slotQueue.requests = [...inOrder, ...slotQueue.requests];
   return retries.filter(({ state }) => state === 'retry');
@@ -255,6 +210,6 @@ export function takeFromQueue(
   return removed;
 }
 
-export function bySequence(a: QueuedRequest, b: QueuedRequest): number {
+function bySequence(a: QueuedRequest, b: QueuedRequest): number {
   return a.sequence - b.sequence;
 }

@@ -7,12 +7,13 @@ import type { SearchTable } from '../../search/coordinator.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import { outcomeToReply, TABLE_DROPPED } from '../routing/error-replies.js';
-import { REROUTE_PAUSE_MS } from '../routing/reroute.js';
-import { type SessionQueue, sendToSlot } from '../routing/session-queue.js';
+import { REROUTE_PAUSE_MS } from '../routing/route.js';
+import type { Pipeline } from '../routing/pipeline.js';
+import { sendToSlot } from '../routing/session-queue.js';
 import type { TopologyView } from '../topology/topology-view.js';
 
 export interface SearchClient extends Pick<SearchTable, 'tableId' | 'user' | 'mayAccessPrefixes'> {
-  readonly queue: SessionQueue;
+  readonly queue: Pipeline;
   topology(): TopologyView;
   execute(argv: Args): Promise<Reply>;
 }

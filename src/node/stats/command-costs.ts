@@ -14,11 +14,11 @@
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { isRead, resolveCommand } from '../../commands/core/command-table.js';
 import { encodedBytes } from '../../resp/byte-counter.js';
-import type { Reply } from '../../resp/reply.js';
+import { OK, type Reply } from '../../resp/reply.js';
 import type { Env } from '../../runtime/env.js';
 import { type ScriptCallObserver, scriptCalls } from '../../scripting/call-observer.js';
-import { type InternalCommand, keysOfInternalCommand } from '../../slot/model/internal-commands.js';
-import type { StateMachine } from '../../slot/model/state-machine.js';
+import { type InternalCommand, isOnlyPart, keysOfInternalCommand, weightOfInternalCommand } from '../../slot/model/internal-commands.js';
+import type { Outcome, StateMachine } from '../../slot/model/state-machine.js';
 import { requestBytes } from './client-info.js';
 import { LoadSplitSampler } from './load-split-sampler.js';
 
@@ -121,9 +121,21 @@ export class CommandCosts {
       const runWatched = (): Result => (this.isWatched ? this.measure(scope, argv, run, getReply) : run());
       return runSampled(sampler, () => stateMachine.keys(argv), runWatched);
     };
+    const runWrite = <Result extends Outcome<Reply> | Promise<Outcome<Reply>>>(argv: Args, run: () => Result): Result => {
+      count.runs++;
+      this.env.jobs.onClientWork();
+      scriptCalls.observer = watcher;
+      if (!this.isOn || !scope.isLeader()) return run();
+      const isSampled = this.isSampling && sampler.beginCommand();
+      if (!isSampled && !this.isWatched) return run();
+      // A script that is suspended is measured only until then.
+      return runMeasured(isSampled, argv, run, (outcome) => (outcome instanceof Promise ? OK : outcome.reply));
+    };
     const runInternalCommand = (command: InternalCommand, run: () => Reply): Reply => {
       count.runs++;
       if (command.kind === 'lock' || command.kind === 'readKeys') count.crossSlotRuns++;
+      // A batch stands for all the commands whose changes it has.
+      if (command.kind === 'part' && !isOnlyPart(command)) count.crossSlotRuns += weightOfInternalCommand(command);
       if (!this.isSampling || !scope.isLeader() || !sampler.beginCommand()) return run();
       return runSampled(sampler, () => keysOfInternalCommand(command), run);
     };
@@ -149,20 +161,9 @@ export class CommandCosts {
         const getReply = (reply: Reply): Reply | undefined => (isReadCommand(argv) ? reply : undefined);
         return runMeasured(isSampled, argv, () => stateMachine.read(view, argv, context), getReply);
       },
-      apply: (txn, argv, context) => {
-        count.runs++;
-        this.env.jobs.onClientWork();
-        scriptCalls.observer = watcher;
-        if (!this.isOn || !scope.isLeader()) return stateMachine.apply(txn, argv, context);
-        const isSampled = this.isSampling && sampler.beginCommand();
-        if (!isSampled && !this.isWatched) return stateMachine.apply(txn, argv, context);
-        return runMeasured(
-          isSampled,
-          argv,
-          () => stateMachine.apply(txn, argv, context),
-          ({ reply }) => reply,
-        );
-      },
+      apply: (txn, argv, context) => runWrite(argv, () => stateMachine.apply(txn, argv, context)),
+      applySuspendable: (txn, argv, context, suspension) =>
+        runWrite(argv, () => stateMachine.applySuspendable!(txn, argv, context, suspension)),
     };
   }
 

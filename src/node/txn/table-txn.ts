@@ -1,63 +1,65 @@
 /**
- * The storage transaction on which a cross-slot transaction runs its commands for one table (Redis database).
- * It presents the keys of several slots (shards) as if they were in one slot, so that ordinary command
- * implementations can run on it. A command that needs data that has not been fetched yet throws a page fault,
- * and runs again once the data is loaded.
+ * The storage transaction on which a batch runs its commands for one table. It presents the keys of all slots as if they
+ * were in one, so that the ordinary command handlers run on it, and buffers their changes. It is never applied.
+ * `node/txn/build-parts.ts` turns it into one part for each slot.
  *
- * The transaction is never applied to a local state. Its changes are sent to the slots that own the keys.
+ * A key's changes can be logged as *effects* if only commands without other keys and without random numbers made them.
+ * Repeating those commands on the same state at the same time gives the same rows.
  *
- * A large value is stored in pages. The key's record refers to them by a generation, the id of that
- * incarnation of the value. Pages must be stored in the same slot as their key, so a value that moves to a
- * key in another slot or table is copied to new pages there.
+ * The pages of a large value must be in the slot of its key, so a value that moves to another slot is copied.
  */
+import type { TableInfo } from '../../cluster/topology.js';
 import { CommandError } from '../../commands/core/command-spec.js';
-import type { Position } from '../../slot/model/position.js';
+import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
+import { toKeyName } from '../../slot/model/key-encoding.js';
+import { isBefore } from '../../slot/model/position.js';
+import type { Argv } from '../../slot/model/state-machine.js';
+import { groupIdAt, groupIdOfKey, intervalOf, slotAfter, slotOf } from '../../slot/model/table-layout.js';
 import {
   type CopyIntoOptions,
+  CrossSlotAccess,
   type KeyRecord,
+  type Notice,
   PageFault,
   type PageNeed,
+  type Savepoint,
   type ScanPage,
   type ScanPosition,
   type ScanRange,
+  WriteAttempted,
 } from '../../slot/model/txn.js';
-import { generationOf } from '../../slot/state/pool/cached-record.js';
+import type { Generation } from '../../slot/model/value-body.js';
+import { type CompactRecord, expiryOf, generationOf, shortStringOf } from '../../slot/state/pool/cached-record.js';
+import type { PageId } from '../../slot/state/pool/page-pool.js';
+import type { ScanIndexPage } from '../../slot/state/scan/scan-index.js';
 import { LoadProgress } from '../../slot/state/scan/scan-index-loader.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import { copyRecord } from '../../slot/state/values/copy-key.js';
 import type { PageWriter } from '../../slot/state/values/paged-collections.js';
 import { WriteTxn } from '../../slot/state/write-txn.js';
+import type { TreePage } from '../../slot/tree/tree.js';
+import { pushAll } from '../../util/lists.js';
+import type { Participant, Participants } from './participant.js';
 
-/**
- * A generation is normally numbered by the index of the log entry that creates it. A cross-slot transaction
- * has no log entry while it runs, so it uses this placeholder (`slot/state/write-set.ts`).
- */
+/** A generation is numbered by the entry that creates it, so a new one has this placeholder (`slot/state/write-set.ts`). */
 const NO_ENTRY = 0;
-/** The error for a command that cannot run in a cross-slot transaction because it needs the whole table. */
-export const NEEDS_WHOLE_TABLE =
-  'ERR the command needs the whole database and cannot run in a cross-slot transaction';
-
-/** A scan that returns no keys, only the total number of keys. */
-export const COUNT_SCAN: ScanRange = { from: 0, count: 0 };
+/** A scan that returns no keys. It stands for a need of the whole table. */
+const WHOLE_TABLE: ScanRange = { from: 0, count: 0 };
+/** In a table that is sharded by hash, a scan position is the hash slot times this, plus a second hash. */
+const POSITIONS_PER_HASH = 2 ** 32;
 const CLEAR_BATCH_KEYS = 1000;
+const NEEDS_UPGRADE = 'ERR the command cannot run in a cross-slot transaction until all nodes are upgraded';
 
 export interface TableTxnDeps {
-  readonly tableId: number;
+  readonly table: TableInfo;
+  /** A state without keys, which supplies the table's settings, SCAN cursors and internal records. */
   readonly state: SlotState;
+  readonly participants: Participants;
   readonly nowMs: number;
-  /** Returns whether the table's key count has been loaded into the state. */
-  isCounted(): boolean;
-  /**
-   * Returns the Raft group that owns a position: a hash slot or, in a table that is sharded by key name, a
-   * name.
-   */
-  groupOf(position: Position): number;
-  groupOfKey(key: Buffer): number;
-  /** Whether keyspace events must be recorded. */
+  /** If set, the first change throws `WriteAttempted`. */
+  readonly isReadOnly: boolean;
   readonly keyspaceEventsEnabled: boolean;
   readonly featureLevel: number;
-  /** Reads an internal record of the coordinator slot, such as a script. */
-  readInternal(name: string): Buffer | undefined;
   /** Returns the storage transaction of the same attempt for another table. */
   txnForTable(tableId: number): TableTxn;
 }
@@ -73,35 +75,217 @@ export class TableFault extends PageFault {
 }
 
 export class TableTxn extends WriteTxn {
+  /** If set, scripts may access only this slot, as on the cluster port. */
+  confinedTo: number | undefined;
+  /** The names that were read, by group. */
+  readonly reads = new Map<number, Set<string>>();
+  readsWholeTable = false;
+  /** Keyspace hits and misses. */
+  hits = 0;
+  misses = 0;
+  /** The commands that have changed their only key, in order. */
+  effects: { readonly name: string; readonly argv: Argv }[] = [];
+  /** The keys that something other than an effect has changed. It need not shrink in a rollback. */
+  readonly needRows = new Set<string>();
+  private hasWritten = false;
+  private effect: { readonly name: string; hasWritten: boolean } | undefined;
+  private lastRead: { key: Buffer; participant: Participant } | undefined;
+
   constructor(private readonly deps: TableTxnDeps) {
-    super(
-      deps.state,
-      deps.nowMs,
-      new LoadProgress(Number.POSITIVE_INFINITY),
-      { index: NO_ENTRY, allocated: 0 },
-      deps.keyspaceEventsEnabled,
-      deps.featureLevel,
-    );
-    this.reset();
+    const generations = { index: NO_ENTRY, allocated: 0 };
+    super(deps.state, deps.nowMs, new LoadProgress(), generations, deps.keyspaceEventsEnabled, deps.featureLevel);
+  }
+
+  get table(): TableInfo {
+    return this.deps.table;
+  }
+
+  get changedInternals(): readonly (readonly [string, Buffer | undefined])[] {
+    return this.internalWrites === undefined ? [] : [...this.internalWrites.asMap()];
+  }
+
+  /** Returns true if an earlier transaction of the batch may have changed the key. */
+  hasChanged(key: Buffer): boolean {
+    return this.isCleared || this.writes.has(toKeyName(key));
+  }
+
+  /** Returns true if a command has tried to change something since the last call. */
+  takeWrites(): boolean {
+    const { hasWritten } = this;
+    this.hasWritten = false;
+    return hasWritten;
+  }
+
+  // Reads.
+
+  override storedRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
+    if (this.isDryRun) return undefined;
+    const isRepeated = key === this.lastRead?.key;
+    const participant = isRepeated ? this.lastRead!.participant : this.startRead(key, name, isHeadEnough);
+    const record = participant.record(key, name, isHeadEnough);
+    const expireAtMs = expiryOf(record);
+    // A client may already have seen the key as expired, so the transaction needs a later time.
+    if (expireAtMs !== undefined && expireAtMs > this.nowMs && expireAtMs <= participant.stampMs)
+      throw new PageFault([{ kind: 'clock', untilMs: expireAtMs }]);
+    if (!isRepeated) record === undefined ? this.misses++ : this.hits++;
+    return record;
+  }
+
+  private startRead(key: Buffer, name: string, headOnly: boolean): Participant {
+    const groupId = groupIdOfKey(this.table, key);
+    const participant = this.deps.participants.find(groupId);
+    if (participant === undefined) throw new PageFault([{ kind: 'record', key, headOnly }]);
+    if (!this.deps.isReadOnly) this.noteRead(groupId, name);
+    this.lastRead = { key, participant };
+    return participant;
+  }
+
+  noteRead(groupId: number, name: string): void {
+    this.reads.getOrInsertComputed(groupId, () => new Set()).add(name);
+  }
+
+  override shortText(key: Buffer): string | undefined {
+    if (!this.deps.isReadOnly) return undefined;
+    const record = this.liveRecord(key, this.keyName(key));
+    return record === undefined ? undefined : shortStringOf(record);
+  }
+
+  protected override needsLoad(key: Buffer, isHeadEnough: boolean): boolean {
+    const name = this.keyName(key);
+    if (this.isCleared || this.writes.has(name)) return false;
+    return this.participantOf(key)?.hasRecord(name, isHeadEnough) !== true;
+  }
+
+  protected override committedRecord(name: string): CompactRecord | undefined {
+    return this.isCleared ? undefined : this.storedRecord(Buffer.from(name, 'latin1'), name, true);
+  }
+
+  override readPage(page: PageId): TreePage {
+    if (this.isNew(page.generation)) return super.readPage(page);
+    return this.pageAt(page) ?? this.participantOfPages(page.generation, [page]).readPage(page);
+  }
+
+  protected override loadOrFault(missing: readonly PageId[]): void {
+    const needs: PageNeed[] = [];
+    for (const pages of Map.groupBy(missing, ({ generation }) => generation.name).values()) {
+      const { generation } = pages[0]!;
+      try {
+        this.participantOfPages(generation, pages).prefetchPages(generation, pages.map(({ page }) => page));
+      } catch (error) {
+        if (!(error instanceof PageFault)) throw error;
+        pushAll(needs, error.needs);
+      }
+    }
+    if (needs.length > 0) throw new PageFault(needs);
+  }
+
+  override isFullyCached(generation: Generation): boolean {
+    if (this.isNew(generation)) return true;
+    const groupId = groupIdAt(this.table, generation.originPosition);
+    return this.deps.participants.find(groupId)?.isFullyCached(generation) === true;
+  }
+
+  override storedNames(range: ScanRange): ScanIndexPage {
+    const { table } = this;
+    this.storedKeyCount();
+    const slot = slotOfRange(table, range);
+    const [start, end] = scanBoundsOf(table, slot);
+    const from = isBefore(range.from, start) ? start : range.from;
+    const endsHere = end === undefined || (range.to !== undefined && !isBefore(end, range.to));
+    const participant = this.deps.participants.find(table.groups[slot]!.groupId)!;
+    const { rows, next } = participant.names({ ...range, from, to: endsHere ? range.to : end });
+    if (next !== undefined) return { rows, next };
+    if (range.isBackwards) return { rows, next: from === range.from ? undefined : from };
+    return { rows, next: endsHere ? undefined : end };
+  }
+
+  override size(): number {
+    return (this.isCleared ? 0 : this.storedKeyCount()) + this.sizeChange;
+  }
+
+  private storedKeyCount(): number {
+    let count = 0;
+    for (const { groupId } of this.table.groups) {
+      const keys = this.deps.participants.find(groupId)?.keyCount;
+      if (keys === undefined) throw new PageFault([{ kind: 'range', scanRange: WHOLE_TABLE }]);
+      count += keys;
+    }
+    this.readsWholeTable = true;
+    return count;
+  }
+
+  override touch(key: Buffer): void {
+    const name = this.keyName(key);
+    const participant = this.state.accesses && this.participantOf(key);
+    if (participant?.hasRecord(name, true) && participant.record(key, name, true) !== undefined)
+      this.state.accesses!.onUsed(name, key, false);
+  }
+
+  private participantOf(key: Buffer): Participant | undefined {
+    if (key === this.lastRead?.key) return this.lastRead.participant;
+    return this.deps.participants.find(groupIdOfKey(this.table, key));
+  }
+
+  private participantOfPages(generation: Generation, pages: readonly PageId[]): Participant {
+    const participant = this.deps.participants.find(groupIdAt(this.table, generation.originPosition));
+    if (participant === undefined) throw new PageFault(pages.map((page) => ({ kind: 'page', ...page })));
+    return participant;
+  }
+
+  /** Only this node runs the commands, so they may use any cursor that it remembers. */
+  override get avoidsLocalState(): boolean {
+    return false;
+  }
+
+  override claimKeys(keys: readonly Buffer[] | 'all'): void {
+    const { confinedTo, table } = this;
+    if (confinedTo === undefined || table.slots === 1) return;
+    if (keys === 'all' || keys.some((key) => groupIdOfKey(table, key) !== confinedTo)) throw new CrossSlotAccess();
+  }
+
+  // Writes.
+
+  runEffect<Result>(key: Buffer, argv: Argv, run: () => Result): Result {
+    const effect = { name: this.keyName(key), hasWritten: false };
+    this.effect = effect;
+    try {
+      const result = run();
+      if (effect.hasWritten) this.effects.push({ name: effect.name, argv });
+      return result;
+    } finally {
+      this.effect = undefined;
+    }
+  }
+
+  /** Must be called whenever a command draws a random number. */
+  onRandom(): void {
+    if (this.effect !== undefined) this.needRows.add(this.effect.name);
+  }
+
+  protected override write(name: string, record: KeyRecord | undefined): void {
+    if (this.deps.isReadOnly) throw new WriteAttempted();
+    this.hasWritten = true;
+    if (name === this.effect?.name) this.effect.hasWritten = true;
+    else this.needRows.add(name);
+    super.write(name, record);
+  }
+
+  /** The expiry is in the slot's log already, or else the deletion puts it there. */
+  protected override onExpiredKey(key: Buffer): void {
+    if (!this.deps.isReadOnly) return super.onExpiredKey(key);
+    const expireAtMs = expiryOf(this.storedRecord(key, this.keyName(key), true))!;
+    if (expireAtMs > this.lastRead!.participant.stampMs) throw new WriteAttempted();
+  }
+
+  override publish(notice: Notice): void {
+    if (this.deps.isReadOnly) throw new WriteAttempted();
+    super.publish(notice);
   }
 
   override put(key: Buffer, record: KeyRecord): void {
-    const generation = generationOf(record);
-    const isInOtherSlot =
-      generation !== undefined && this.deps.groupOf(generation.originPosition) !== this.deps.groupOfKey(key);
+    const origin = generationOf(record)?.originPosition;
+    const isInOtherSlot = origin !== undefined && groupIdAt(this.table, origin) !== groupIdOfKey(this.table, key);
     super.put(key, isInOtherSlot ? copyRecord(this, record, key) : record);
-  }
-
-  /**
-   * Calls `run`, which uses this transaction, and rethrows any page fault as a `TableFault` for this table.
-   */
-  withTableFaults<Result>(run: () => Result): Result {
-    try {
-      return run();
-    } catch (error) {
-      if (!(error instanceof PageFault) || error instanceof TableFault) throw error;
-      throw new TableFault(this.deps.tableId, error.needs);
-    }
   }
 
   copyInto(tableId: number, from: Buffer, to: Buffer, options: CopyIntoOptions): boolean {
@@ -116,48 +300,90 @@ export class TableTxn extends WriteTxn {
     return true;
   }
 
-  override internal(name: string): Buffer | undefined {
-    return this.deps.readInternal(name);
+  /** Calls `run`, which uses this transaction from a command of another table. */
+  withTableFaults<Result>(run: () => Result): Result {
+    try {
+      return run();
+    } catch (error) {
+      if (!(error instanceof PageFault) || error instanceof TableFault) throw error;
+      throw new TableFault(this.table.tableId, error.needs);
+    }
   }
 
-  /**
-   * Does nothing. A script may access any key, because the transaction locks every key that an attempt turns
-   * out to need.
-   */
-  override claimKeys(): void {}
-
-  /** Only the coordinator runs the commands, so they may use any cursor that it remembers. */
-  override get avoidsLocalState(): boolean {
-    return false;
+  /** Every slot has its own copy of scripts and functions. */
+  override putInternal(name: string, value: Buffer | undefined): void {
+    if (!this.deps.participants.logsEffects) throw new CommandError(NEEDS_UPGRADE);
+    this.storedKeyCount();
+    this.hasWritten = true;
+    super.putInternal(name, value);
   }
 
-  override putInternal(): never {
-    throw new CommandError(NEEDS_WHOLE_TABLE);
-  }
-
-  /** Returns the table's key count. Throws a page fault until the counts of the slots are loaded. */
-  override size(): number {
-    if (!this.deps.isCounted()) throw new PageFault([{ kind: 'range', scanRange: COUNT_SCAN }]);
-    return super.size();
-  }
-
-  /**
-   * Deletes the keys one by one instead of clearing the table, because keys that other clients add while the
-   * transaction commits must survive.
-   */
   override clear(): void {
-    const start = this.isByRange ? '' : 0;
+    this.storedKeyCount();
+    this.hasWritten = true;
+    if (!this.deps.participants.logsEffects) return this.deleteAll();
+    super.clear();
+    this.sizeChange = 0;
+    this.effects = [];
+  }
+
+  private deleteAll(): void {
     const keys: Buffer[] = [];
-    for (let from: ScanPosition | undefined = start; from !== undefined;) {
+    for (let from: ScanPosition | undefined = this.isByRange ? '' : 0; from !== undefined;) {
       const page: ScanPage = this.scan({ from, count: CLEAR_BATCH_KEYS });
       for (const { key } of page.keys) keys.push(key);
       from = page.next;
     }
     // A fault repeats the whole command, so everything is loaded before the first deletion.
-    this.prefetch(keys);
+    this.prefetch(keys, true);
     for (const key of keys) this.delete(key);
     this.dropsIndexes = true;
   }
+
+  override savepoint(): Savepoint {
+    const savepoint = super.savepoint();
+    const { effects } = this;
+    const count = effects.length;
+    return {
+      release: savepoint.release,
+      rollBack: () => {
+        savepoint.rollBack();
+        effects.length = count;
+        this.effects = effects;
+      },
+    };
+  }
+
+  override reset(): void {
+    super.reset();
+    this.effects = [];
+  }
+
+  startCommand(): void {
+    this.entriesRead = 0;
+    this.lastRead = undefined;
+  }
+}
+
+/** Returns the slot that a scan reads first. */
+export function slotOfRange(table: TableInfo, { from, to, isBackwards }: ScanRange): number {
+  const slotAt = (position: ScanPosition): number =>
+    slotOf(table, typeof position === 'string' ? position : Math.min(HASH_SLOTS - 1, Math.floor(position / POSITIONS_PER_HASH)));
+  if (!isBackwards) return slotAt(from);
+  let slot = slotAt(from);
+  for (let next = slotAfter(table, slot); next !== undefined; next = slotAfter(table, slot)) {
+    if (to !== undefined && !isBefore(intervalOf(table, next).from, to)) break;
+    slot = next;
+  }
+  return slot;
+}
+
+/** Returns a slot's first scan position, and that of the next slot. */
+function scanBoundsOf(table: TableInfo, slot: number): readonly [ScanPosition, ScanPosition | undefined] {
+  const { from, to } = intervalOf(table, slot);
+  const toScanPosition = (position: ScanPosition): ScanPosition =>
+    typeof position === 'number' ? position * POSITIONS_PER_HASH : position;
+  return [toScanPosition(from), slotAfter(table, slot) === undefined ? undefined : toScanPosition(to)];
 }
 
 /** Returns a page handle that reads from one table and writes to another. */

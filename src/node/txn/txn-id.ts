@@ -1,33 +1,15 @@
 /**
- * The id of a cross-slot transaction: `coordinator.term.incarnation.number`. If the transaction spans tables, their
- * ids follow as `/table/table...`, starting with the coordinator's. Locks and transaction records name only groups,
- * so the id is what tells recovery that a group has disappeared with its table.
+ * The id of an attempt: `process.number`. If it uses several tables, their ids follow as `/table/table...`. Parts name only
+ * groups, so the id is what tells recovery that a group has disappeared with its table.
  */
-import type { TopologyView } from '../topology/topology-view.js';
-
-/** `unique` distinguishes the transactions of one coordinator slot. */
-export function formatTxnId(coordinator: number, unique: string, tableIds: ReadonlySet<number>): string {
-  return [`${coordinator}.${unique}`, ...(tableIds.size > 1 ? tableIds : [])].join('/');
+export function formatTables(tableIds: ReadonlySet<number>): string {
+  return tableIds.size > 1 ? ['', ...tableIds].join('/') : '';
 }
 
-/** Returns the group id of a transaction's coordinator. */
-export function parseCoordinatorId(txnId: string): number {
-  return Number(txnId.slice(0, txnId.indexOf('.')));
+export function tablesOfTxn(txnId: string): readonly number[] {
+  return txnId.split('/').slice(1).map(Number);
 }
 
 export function spansTables(txnId: string): boolean {
   return txnId.includes('/');
-}
-
-/**
- * Returns true if one of the transaction's groups was merged or dropped. Its locks and write sets are then given up,
- * so `published` must not include unconfirmed splits and merges.
- */
-export function isGroupOfTxnGone(published: TopologyView, groupId: number, txnId: string): boolean {
-  if (published.locate(groupId) !== undefined || published.splitCreating(groupId) !== undefined) return false;
-  const tableIds = txnId.split('/').slice(1, groupId === parseCoordinatorId(txnId) ? 2 : undefined);
-  // A topology that lists such a table as dropped is newer than the transaction, so it knows all of its groups.
-  return (
-    published.isGroupGone(groupId) || tableIds.some((tableId) => published.isTableDropped(Number(tableId)))
-  );
 }

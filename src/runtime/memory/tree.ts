@@ -27,7 +27,7 @@ export class MemoryTree {
   readonly scripts = new MemoryAccount('scripts', this.root, SCRIPTS_BYTES_MAX);
   readonly scriptCache = new MemoryAccount('script-cache', this.root, SCRIPT_CACHE_BYTES_MAX);
   readonly scriptTexts = new MemoryAccount('script-texts', this.root, SCRIPT_TEXTS_BYTES_MAX);
-  readonly scriptRoutes = new MemoryAccount('script-routes', this.root, SCRIPT_TEXTS_BYTES_MAX);
+
   readonly searchCache = new MemoryAccount('search-cache', this.root);
   readonly searchBuffer = new MemoryAccount('search-buffer', this.root);
   readonly searchMerges = new MemoryAccount('search-merges', this.root);

@@ -67,7 +67,7 @@ export class LookAhead<R> {
       if ((headOnly ? state.findHead(name) : state.find(name)) === undefined)
         needs.push({ kind: 'record', key, headOnly });
     };
-    const { keys, overwrittenKeys } = keysOfEntry(entry, this.stateMachine);
+    const { keys, overwrittenKeys } = keysOfEntry(entry, this.stateMachine, this.state.internal);
     for (const key of keys) add(key, false);
     for (const key of overwrittenKeys) add(key, true);
   }

@@ -8,6 +8,8 @@ export const NO_TOUCH = 1;
 /** With either of these, a script may clean up but not add data (`scripting/command-calls.ts`). */
 export const TABLE_FULL = 2;
 const DISK_NEARLY_FULL = 4;
+/** A script may access only the slot of its first key, as on the cluster port. */
+export const ONE_SLOT = 8;
 
 export type SpaceShortage = 'tableFull' | 'diskFull';
 

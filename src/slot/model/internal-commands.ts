@@ -394,7 +394,7 @@ export function releasedTxnId(command: InternalCommand): string | undefined {
 }
 
 /** Returns true for the part of a transaction that has no other, which takes effect at once. */
-export function isOnlyPart(command: InternalCommand): command is PartCommand {
+export function isOnlyPart(command: InternalCommand): boolean {
   return command.kind === 'part' && command.groupIds.length === 1;
 }
 

@@ -42,6 +42,11 @@ export function stallMsOfRead(entries: number): number {
   return entries * MS_PER_ENTRY;
 }
 
+/** Returns the stall to announce for an uninterrupted command of this weight, or 0. */
+export function stallMsOfArguments(weight: number): number {
+  return weight < LONG_RUNNING_ARGUMENTS_MIN ? 0 : Math.min(weight * MS_PER_ARGUMENT, STALL_MS_MAX);
+}
+
 /** Announces a stall, and resolves once the announcement has been sent. */
 export async function announceAndWait(
   deps: Pick<LoopControl, 'announceStall'> & { readonly env: Pick<Env, 'defer'> },
@@ -71,9 +76,9 @@ export class StallAnnouncer {
   mustWait(position: number, body: RequestBody): boolean {
     if (this.bodyIndex !== position) {
       this.bodyIndex = position;
-      const uninterruptedWeight = this.measureUninterruptedWeight(body);
-      if (uninterruptedWeight < LONG_RUNNING_ARGUMENTS_MIN) return false;
-      this.loopControl.announceStall(Math.min(uninterruptedWeight * MS_PER_ARGUMENT, STALL_MS_MAX));
+      const stallMs = stallMsOfArguments(this.measureUninterruptedWeight(body));
+      if (stallMs === 0) return false;
+      this.loopControl.announceStall(stallMs);
       this.iterationsLeft = ITERATIONS_TO_ANNOUNCE;
     }
     return this.iterationsLeft-- > 0;

@@ -232,7 +232,7 @@ export interface View {
    */
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];
   /** Returns undefined unless the transaction holds the slot's grant. From then on, this view shows expired keys too. */
-  openGrant(txnId: string): GrantedSlot | undefined;
+  openGrant?(txnId: string): GrantedSlot | undefined;
   /**
    * Reads an *internal record*: a replicated bookkeeping value, such as a lock, that clients cannot see
    * (`slot/model/internal-records.ts`). Never throws `PageFault`.
@@ -310,7 +310,7 @@ export interface Txn extends View {
    */
   applyWriteSet(writeSet: Buffer): void;
   /** Calls `run` at the time at which a transaction first ran its changes, and drops the notices that it publishes. */
-  replayAt(timeMs: number, run: () => void): void;
+  replayAt?(timeMs: number, run: () => void): void;
   /**
    * Runs a command that accesses only this key. Only a transaction that logs its changes implements this, because it
    * may log the command instead of the key's rows (`node/txn/table-txn.ts`).

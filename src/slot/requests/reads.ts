@@ -111,7 +111,7 @@ export class Reads<R> {
    * Checks the lease. This must happen after the read has run and not before, because the process may have
    * been paused in between.
    */
-  private confirmLease(nowMs: number): boolean {
+  confirmLease(nowMs: number): boolean {
     if (!this.leaseHolds()) return false;
     this.keepGroupAwake(nowMs);
     return true;

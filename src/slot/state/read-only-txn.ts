@@ -64,10 +64,6 @@ export class ReadOnlyTxn extends ReadView implements Txn {
     return this.abortOnWrite();
   }
 
-  replayAt(): never {
-    return this.abortOnWrite();
-  }
-
   putInternal(): never {
     return this.abortOnWrite();
   }

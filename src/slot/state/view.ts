@@ -251,10 +251,6 @@ export abstract class BaseView implements View, PageReader {
     return readRows(this, names);
   }
 
-  openGrant(_txnId: string): GrantedSlot | undefined {
-    return undefined;
-  }
-
   internal(name: string): Buffer | undefined {
     return this.state.internal.get(name);
   }
@@ -492,7 +488,7 @@ export class ReadView extends BaseView {
     return this.state.keys;
   }
 
-  override openGrant(txnId: string): GrantedSlot | undefined {
+  openGrant(txnId: string): GrantedSlot | undefined {
     const { locks, keys, watches } = this.state;
     if (locks.grantee !== txnId) return undefined;
     this.nowMs = 0;

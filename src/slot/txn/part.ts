@@ -134,7 +134,7 @@ export function decodePartRecord(bytes: Buffer): PartRecord {
 
 /** Returns the changes that a command makes to keys, if it is a part or a resolution that makes any. */
 export function changesAppliedBy(command: InternalCommand, internal: InternalRecords): Changes | undefined {
-  if (isOnlyPart(command)) return decodeChanges(command.changes);
+  if (command.kind === 'part' && isOnlyPart(command)) return decodeChanges(command.changes);
   const record = command.kind === 'resolve' && command.commits && internal.get(UNRESOLVED_PREFIX + command.txnId);
   return record ? decodeChanges(decodePartRecord(record).changes) : undefined;
 }

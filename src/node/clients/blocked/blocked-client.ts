@@ -11,9 +11,8 @@ import { groupIdOfKey } from '../../../slot/model/table-layout.js';
 import type { UnblockMode } from '../../routing/blocked-calls.js';
 import { CROSS_SLOT, outcomeToReply } from '../../routing/error-replies.js';
 import type { RouteOutcome } from '../../routing/route.js';
-import { sendDistTxn } from '../../routing/send-dist-txn.js';
 import { sendToSlots } from '../../routing/send-to-slots.js';
-import type { SessionQueue } from '../../routing/session-queue.js';
+import type { Pipeline } from '../../routing/pipeline.js';
 import { trackingSessionName } from '../../routing/wire.js';
 import { type AclClient, checkPermission } from '../auth/acl-check.js';
 import type { SessionDeps } from '../session-deps.js';
@@ -28,7 +27,7 @@ export interface BlockingSession extends AclClient {
    * the cluster port, where Redis Cluster redirects apply.
    */
   readonly port: 'plain' | 'cluster';
-  readonly queue: SessionQueue;
+  readonly queue: Pipeline;
   readonly slots: Pick<SlotRequests, 'planRequest'>;
   readonly scriptUser: RoutingClient['scriptUser'];
 }
@@ -168,14 +167,14 @@ export class BlockedClient {
   }
 
   private route(request: Request): CallRoute {
-    const { context, deps, queue, scriptUser } = this.session;
+    const { context, slots } = this.session;
     const table = context.currentTable;
     if (table === undefined) return { parts: [] };
     const parts = splitBySlot(request, table);
     if (parts !== undefined && (parts.length === 1 || !request.spec.blocking!.servesAllKeys))
       return { parts };
     const runCrossSlot = (): Promise<RouteOutcome> =>
-      sendDistTxn(deps, queue, [{ table, request }], scriptUser);
+      slots.runAtomically([{ table, request }]);
     return { parts: parts ?? firstKeyPart(request, table), runCrossSlot };
   }
 

@@ -3,7 +3,8 @@ import { listTxnRecords } from '../../slot/txn/txn-records.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { Replicas } from '../replicas/replicas.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { parseCoordinatorId, spansTables } from './txn-id.js';
+import { spansTables } from '../txn/txn-id.js';
+import { parseCoordinatorId } from './txn-id.js';
 
 /** Returns the tables that are being dropped, and in which a leader on this node may owe a write set to another table. */
 export function findUnresolvedTables({ topology }: TopologyView, replicas: Pick<Replicas, 'get'>): number[] {

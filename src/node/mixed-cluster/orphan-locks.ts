@@ -12,6 +12,7 @@
 
 import { type InternalCommand, releaseLocksCommand } from '../../slot/model/internal-commands.js';
 import { internalBatch } from '../../slot/model/request-body.js';
+import { lockRecordName } from '../../slot/txn/key-locks.js';
 import { decodeTxnRecord, listTxnRecords, txnRecordName } from '../../slot/txn/txn-records.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
@@ -50,6 +51,7 @@ export class OrphanLocks {
       if (!isCaughtUp) continue;
       this.resolveCommitted(slot);
       for (const txnId of slot.state.locks.lockHolders) {
+        if (slot.state.internal.get(lockRecordName(txnId)) === undefined) continue;
         const name = `${slot.descriptor.groupId}/${txnId}`;
         seen.add(name);
         if (this.seen.has(name) && !this.isInProgress(txnId))
@@ -78,7 +80,7 @@ export class OrphanLocks {
       !this.isUnknownToMergingCoordinator(coordinator, txnId)
     ) {
       // Send the query as a write, so that the coordinator's leader also checks the transactions that are not
-      // in any log yet (`node/txn/dist-txn-manager.ts`).
+      // in any log yet (`node/mixed-cluster/two-phase-commit.ts`).
       const outcome = await this.write(coordinator, { kind: 'isOpen', txnId });
       const [reply] = outcome.kind === 'done' ? outcome.replies : [];
       if (reply?.kind !== 'integer' || Number(reply.value) !== 0) return;

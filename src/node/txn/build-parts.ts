@@ -1,0 +1,82 @@
+/** Divides what a batch has done among the slots that it has used (`slot/txn/part.ts`). */
+import { fromKeyName } from '../../slot/model/key-encoding.js';
+import type { Argv } from '../../slot/model/state-machine.js';
+import { groupIdOfKey } from '../../slot/model/table-layout.js';
+import type { KeyRecord } from '../../slot/model/txn.js';
+import { generationOf } from '../../slot/state/pool/cached-record.js';
+import { keySize } from '../../slot/state/usage/key-size.js';
+import { encodeWriteSet, type GenerationChanges } from '../../slot/state/write-set.js';
+import type { Changes, KeyEffects } from '../../slot/txn/part.js';
+import { sumOf } from '../../util/lists.js';
+import type { TableTxn } from './table-txn.js';
+
+/** Writing a small record costs a replica less than running even one command, and needs no read. */
+const SMALL_RECORD_BYTES = 512;
+const NO_CHANGES = Buffer.alloc(1);
+
+interface SlotChanges {
+  readonly records: Map<string, KeyRecord | undefined>;
+  readonly generations: GenerationChanges[];
+  readonly effects: KeyEffects[];
+}
+
+/**
+ * Returns the changes of each slot that the transactions have read or changed, and of those in `required`. Returns
+ * undefined if the rows of a slot exceed `bytesMax`.
+ */
+export function buildChanges(
+  txns: readonly TableTxn[],
+  required: Iterable<number>,
+  { timeMs, logsEffects, bytesMax }: { timeMs: number; logsEffects: boolean; bytesMax: number },
+): Map<number, Changes> | undefined {
+  const all = new Map<number, Changes>();
+  for (const txn of txns) {
+    const { isCleared: clears, dropsIndexes, changedInternals: internals, reads, readsWholeTable } = txn;
+    const bySlot = divideBySlot(txn, logsEffects);
+    const groupIds = readsWholeTable ? txn.table.groups.map(({ groupId }) => groupId) : new Set([...reads.keys(), ...bySlot.keys()]);
+    for (const groupId of groupIds) {
+      const { records, generations, effects } = bySlot.get(groupId) ?? emptyChanges();
+      const writeSet = encodeWriteSet({ records, generations, dropsIndexes }, bytesMax);
+      if (writeSet === undefined) return undefined;
+      const names = reads.get(groupId);
+      const readKeys = readsWholeTable ? 'all' : [...(names ?? [])].filter((name) => !records.has(name));
+      all.set(groupId, { timeMs, clears, writeSet, effects, readKeys, internals, notices: [] });
+    }
+  }
+  const nothing = { timeMs, clears: false, writeSet: NO_CHANGES, effects: [], readKeys: [], internals: [], notices: [] };
+  for (const groupId of required) all.getOrInsert(groupId, nothing);
+  return all;
+}
+
+function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, SlotChanges> {
+  const { records, generations } = txn.toWriteSet();
+  const pagesByGeneration = new Map(generations.map((changes) => [changes.generation.name, changes]));
+  const bySlot = new Map<number, SlotChanges>();
+  let effectsByName: Map<string, TableTxn['effects']> | undefined;
+  for (const [name, record] of records) {
+    const key = fromKeyName(name);
+    const changes = bySlot.getOrInsertComputed(groupIdOfKey(txn.table, key), emptyChanges);
+    const generation = generationOf(record);
+    const bytes = generation === undefined ? keySize(name, record) : Number.POSITIVE_INFINITY;
+    if (logsEffects && bytes > SMALL_RECORD_BYTES && !txn.needRows.has(name)) {
+      effectsByName ??= Map.groupBy(txn.effects, (effect) => effect.name);
+      const commands = effectsByName.get(name)!.map(({ argv }) => argv);
+      if (sumOf(commands, sizeOf) + SMALL_RECORD_BYTES < bytes) {
+        changes.effects.push({ key, commands });
+        continue;
+      }
+    }
+    changes.records.set(name, record);
+    const pages = generation && pagesByGeneration.get(generation.name);
+    if (pages !== undefined) changes.generations.push(pages);
+  }
+  return bySlot;
+}
+
+function emptyChanges(): SlotChanges {
+  return { records: new Map(), generations: [], effects: [] };
+}
+
+function sizeOf(argv: Argv): number {
+  return sumOf(argv, ({ length }) => length + 1);
+}

@@ -1,0 +1,70 @@
+/**
+ * Commits a transaction in one round (docs/internals/transactions.md; `test/model/commit-model.ts` is the model).
+ *
+ * All parts are sent in parallel. The transaction is committed once every slot has applied its part, and aborted once
+ * one has rejected it. The resolutions follow the reply. If an outcome is lost, the slots decide among themselves
+ * (`node/txn/part-recovery.ts`), and this node learns the result from its own replicas.
+ */
+import type { Timer } from '../../runtime/env.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
+import type { PartCommand, ResolveCommand } from '../../slot/model/internal-commands.js';
+import { maxReceiptBytes, type PrecomputedReplies } from '../../slot/model/receipts.js';
+import { encodeChanges } from '../../slot/txn/part.js';
+import { sumOf } from '../../util/lists.js';
+import type { RouteOutcome } from '../routing/route.js';
+import type { CommitOutcome, Part } from './participant.js';
+import type { TxnNode } from './txn-node.js';
+
+/** Room for the rest of an entry that holds a part. */
+const ENTRY_OVERHEAD_BYTES = 256;
+
+export type SendToParticipant = (
+  groupId: number,
+  command: PartCommand | ResolveCommand,
+  receipts?: readonly PrecomputedReplies[],
+) => Promise<RouteOutcome>;
+
+export function commitParts(node: TxnNode, txnId: string, parts: readonly Part[], send: SendToParticipant): Promise<CommitOutcome> {
+  const groupIds = parts.map(({ groupId }) => groupId);
+  const encoded = parts.map(({ changes }) => encodeChanges(changes));
+  const bytesMax = node.proposalBytesMax - ENTRY_OVERHEAD_BYTES - 5 * groupIds.length;
+  const isTooLarge = ({ receipts }: Part, at: number): boolean =>
+    encoded[at]!.length + sumOf(receipts, ({ replies }) => maxReceiptBytes(replies)) > bytesMax;
+  if (parts.some(isTooLarge)) return Promise.resolve({ kind: 'aborted', reason: 'tooLarge' });
+
+  const { promise, resolve: report } = Promise.withResolvers<CommitOutcome>();
+  const positions = new Map<number, LogPosition>();
+  const { outcomes } = node.replicas;
+  let timer: Timer | undefined;
+  let isDecided = false;
+  const decide = (outcome: CommitOutcome): void => {
+    if (isDecided) return;
+    isDecided = true;
+    report(outcome);
+    if (parts.length === 1) return;
+    timer?.cancel();
+    outcomes.resolutionListeners.delete(txnId);
+    if (outcome.kind === 'unknown') return;
+    const resolution = { kind: 'resolve', txnId, commits: outcome.kind === 'committed' } as const;
+    for (const groupId of groupIds) void send(groupId, resolution);
+  };
+  const onOutcome = (groupId: number, outcome: RouteOutcome): void => {
+    if (outcome.kind === 'rejected')
+      return decide({ kind: 'aborted', reason: outcome.reason === 'noLeader' ? 'timeout' : outcome.reason });
+    if (outcome.kind === 'done') positions.set(groupId, outcome.logPosition!);
+    if (positions.size === parts.length) return decide({ kind: 'committed', positions });
+    if (outcome.kind === 'done' || isDecided) return;
+    if (parts.length === 1) decide({ kind: 'unknown' });
+    else timer ??= node.env.after(node.router.settings.requestTimeoutMs, () => decide({ kind: 'unknown' }));
+  };
+  if (parts.length > 1)
+    outcomes.resolutionListeners.set(txnId, (commits) =>
+      // This is called in the middle of applying an entry.
+      queueMicrotask(() => decide(commits ? { kind: 'committed', positions } : { kind: 'aborted', reason: 'timeout' })),
+    );
+  parts.forEach(({ groupId, receipts }, at) => {
+    const part = { kind: 'part', txnId, groupIds, changes: encoded[at]! } as const;
+    void send(groupId, part, receipts.length > 0 ? receipts : undefined).then((outcome) => onOutcome(groupId, outcome));
+  });
+  return promise;
+}

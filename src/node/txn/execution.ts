@@ -1,0 +1,304 @@
+/**
+ * Runs commands on the participants of one attempt, in memory (docs/internals/transactions.md). A *unit* is what takes
+ * effect as a whole: a command, a script or a MULTI block.
+ *
+ * A command that needs data that is not in memory runs again after the load. A script waits instead, and yields the
+ * event loop if it runs for long.
+ */
+import type { TableInfo } from '../../cluster/topology.js';
+import { isRead, lookupCommand } from '../../commands/core/command-table.js';
+import type { Reply } from '../../resp/reply.js';
+import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env.js';
+import { type Random, seededRandom } from '../../runtime/random.js';
+import { hasFlag, ONE_SLOT } from '../../slot/model/call-flags.js';
+import { toKeyName } from '../../slot/model/key-encoding.js';
+import { announceAndWait, stallMsOfArguments, stallMsOfRead } from '../../slot/model/long-running-commands.js';
+import type { Outcome, StateMachine, Suspension } from '../../slot/model/state-machine.js';
+import { groupIdAt, groupIdOfKey } from '../../slot/model/table-layout.js';
+import { PageFault, type PageNeed, type Savepoint, type WriteContext } from '../../slot/model/txn.js';
+import { firstWatchedExpiryMs } from '../../slot/requests/watch-check.js';
+import type { SlotState } from '../../slot/state/slot-state.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { TableCommand, Watched } from '../routing/dist-txn.js';
+import type { TopologyView } from '../topology/topology-view.js';
+import { AttemptLost, Blocked, type Participant, type Participants, Refused } from './participant.js';
+import { slotOfRange, TableFault, TableTxn } from './table-txn.js';
+
+export interface ExecutionDeps {
+  readonly env: Env;
+  readonly topology: TopologyView;
+  /** The state machine for commands that cannot be attributed to one local slot. */
+  readonly stateMachine: StateMachine<Reply>;
+  readonly keyspaceEventsEnabled: boolean;
+  /** Returns a state without keys for the table (see `TableTxnDeps`). `slot` supplies the scripts and functions. */
+  stateOf(table: TableInfo, slot: NodeSlot): SlotState;
+}
+
+/** The client's request to which a unit belongs. */
+export interface UnitSource {
+  /** The slot to which it was sent. */
+  readonly anchor: NodeSlot;
+  readonly session: string;
+  readonly trackingNodeId: number | undefined;
+  /** The limit on the pages that one of its reads may load. */
+  readonly readBytesMax: number;
+}
+
+export class Execution implements Suspension {
+  readonly txns = new Map<number, TableTxn>();
+  /** The number of changes and messages so far. A unit that leaves it unchanged can safely run again. */
+  private writeCount = 0;
+  private command!: TableCommand;
+  private source!: UnitSource;
+  private readonly loaded = new Set<Participant>();
+  private readonly random: Random;
+  private seed = 0;
+  private draws: Random | undefined;
+
+  /** Without grants (`isReadOnly`), slots change whenever it waits, so a unit then starts over. */
+  constructor(
+    private readonly deps: ExecutionDeps,
+    private readonly participants: Participants,
+    public nowMs: number,
+    private readonly isReadOnly: boolean,
+  ) {
+    const next = (): Random => {
+      this.txns.get(this.command.tableId)!.onRandom();
+      this.draws ??= seededRandom(this.seed);
+      return this.draws;
+    };
+    this.random = { u32: () => next().u32(), float: () => next().float(), below: (bound) => next().below(bound) };
+  }
+
+  /** Returns true if no watched key has changed or expired. */
+  async isUntouched(watched: readonly Watched[], source: UnitSource): Promise<boolean> {
+    this.source = source;
+    if (this.nowMs >= firstWatchedExpiryMs(watched)) return false;
+    for (const item of watched) {
+      // A token is valid only in the slot that issued it.
+      const table = this.deps.topology.locate(item.groupId)?.table;
+      if (table === undefined) return false;
+      await this.participants.require([item.groupId]);
+      const txn = this.txnFor(table.tableId);
+      for (const key of item.keys) txn.noteRead(item.groupId, toKeyName(key));
+      if (item.keys.some((key) => txn.hasChanged(key))) return false;
+      if (!(await this.participants.find(item.groupId)!.isUntouched(item))) return false;
+    }
+    return true;
+  }
+
+  /**
+   * Runs a unit, and appends its replies. Returns whether it has changed or published anything. If it throws, it has
+   * had no effect.
+   */
+  run(unit: readonly TableCommand[], source: UnitSource, replies: Reply[]): boolean | Promise<boolean> {
+    this.source = source;
+    const start = { replies: replies.length, writes: this.writeCount };
+    const savepoint = unit.length > 1 ? this.savepoint() : undefined;
+    const finish = (): boolean => {
+      savepoint?.release();
+      return this.writeCount > start.writes;
+    };
+    const fail = (error: unknown): never => {
+      savepoint?.rollBack();
+      replies.length = start.replies;
+      throw error;
+    };
+    try {
+      const pending = this.runFrom(0, unit, replies);
+      return pending === undefined ? finish() : pending.then(finish, fail);
+    } catch (error) {
+      return fail(error);
+    }
+  }
+
+  private runFrom(first: number, unit: readonly TableCommand[], replies: Reply[]): Promise<void> | undefined {
+    for (let at = first; at < unit.length; at++) {
+      const result = this.runCommand(unit[at]!, true);
+      if (result instanceof Promise) return this.finishUnit(result, at, unit, replies);
+      replies.push(result);
+      if (at + 1 < unit.length && !this.isReadOnly && this.shouldYield())
+        return this.finishUnit(this.yield().then(() => replies.pop()!), at, unit, replies);
+    }
+    return undefined;
+  }
+
+  private async finishUnit(pending: Promise<Reply>, at: number, unit: readonly TableCommand[], replies: Reply[]): Promise<void> {
+    const reply = await pending;
+    replies.push(reply);
+    for (const command of unit.slice(at + 1)) {
+      if (this.shouldYield()) await this.yield();
+      const result = this.runCommand(command, true);
+      replies.push(result instanceof Promise ? await result : result);
+    }
+  }
+
+  private runCommand(command: TableCommand, isFirstAttempt: boolean): Reply | Promise<Reply> {
+    this.command = command;
+    if (isFirstAttempt) {
+      this.seed = this.deps.env.random.u32();
+      const stallMs = stallMsOfArguments(this.deps.stateMachine.weight!(command.argv));
+      if (stallMs > 0) return this.announce(stallMs).then(() => this.runCommand(command, false));
+    }
+    this.draws = undefined;
+    const txn = this.txnFor(command.tableId);
+    const noticeCount = txn.notices.length;
+    const savepoint = this.savepoint();
+    const finish = ({ reply, failed }: Outcome<Reply>): Reply => {
+      if (failed) savepoint.rollBack();
+      else this.keep(savepoint, txn, noticeCount);
+      this.endCommand(txn);
+      return reply;
+    };
+    const fail = (error: unknown): Promise<Reply> => {
+      savepoint.rollBack();
+      if (!(error instanceof PageFault) || this.isReadOnly) throw error;
+      return this.load(error).then(() => this.runCommand(command, false));
+    };
+    try {
+      const outcome = this.apply(txn, command);
+      return outcome instanceof Promise ? outcome.then(finish, fail) : finish(outcome);
+    } catch (error) {
+      return fail(error);
+    }
+  }
+
+  private apply(txn: TableTxn, { argv, user, flags }: TableCommand): Outcome<Reply> | Promise<Outcome<Reply>> {
+    const { topology } = this.deps;
+    const { anchor, trackingNodeId } = this.source;
+    const spec = lookupCommand(argv);
+    const keys = this.deps.stateMachine.keys(argv);
+    const groupId = keys.length === 0 ? anchor.descriptor.groupId : groupIdOfKey(txn.table, keys[0]!);
+    const isInOneSlot = keys.length === 1 || txn.table.slots === 1 || hasFlag({ flags }, ONE_SLOT);
+    const slot = isInOneSlot ? this.participants.find(groupId)?.slot : undefined;
+    const stateMachine = slot?.descriptor.tableId === txn.table.tableId ? slot.stateMachine : this.deps.stateMachine;
+    const isReadCommand = spec !== undefined && isRead(spec);
+    txn.confinedTo = hasFlag({ flags }, ONE_SLOT) ? groupId : undefined;
+    txn.nowMs = this.nowMs;
+    txn.startCommand();
+    const { hits, misses } = txn;
+    const ctx: WriteContext = { nowMs: this.nowMs, index: 0, featureLevel: topology.featureLevel, random: this.random, user, flags };
+    const outcome = stateMachine.applySuspendable!(txn, argv, ctx, this);
+    if (isReadCommand) {
+      anchor.shared.stats.keysFound += txn.hits - hits;
+      anchor.shared.stats.keysMissed += txn.misses - misses;
+    }
+    if (trackingNodeId !== undefined && (isReadCommand || spec?.group === 'scripting'))
+      for (const [id, ofSlot] of Map.groupBy(keys, (key) => groupIdOfKey(txn.table, key)))
+        this.participants.find(id)?.track(trackingNodeId, ofSlot);
+    return outcome;
+  }
+
+  private keep(savepoint: Savepoint, txn: TableTxn, noticeCount: number): void {
+    savepoint.release();
+    const { notices } = txn;
+    for (let at = noticeCount; at < notices.length; at++)
+      if ('event' in notices[at]!) notices[at] = { ...notices[at]!, writer: this.source.session };
+    if (txn.takeWrites() || notices.length > noticeCount) this.writeCount++;
+  }
+
+  private endCommand(txn: TableTxn): void {
+    txn.progress.announcedEntries = 0;
+    if (this.loaded.size === 0) return;
+    for (const participant of this.loaded) participant.endCommand();
+    this.loaded.clear();
+  }
+
+  // The `Suspension` of scripts.
+
+  shouldYield(): boolean {
+    return isLoopBudgetSpent(this.deps.env);
+  }
+
+  async yield(): Promise<void> {
+    if (this.isReadOnly) throw new Blocked();
+    await yieldToEventLoop(this.deps.env);
+    this.participants.check();
+  }
+
+  load(fault: PageFault): Promise<void> {
+    return this.isReadOnly ? Promise.reject(fault) : this.loadFor(fault);
+  }
+
+  /** Makes the data of the current command's fault available. */
+  async loadFor(fault: PageFault): Promise<void> {
+    const txn = this.txnFor(fault instanceof TableFault ? fault.tableId : this.command.tableId);
+    const { table } = txn;
+    const first = fault.needs[0]!;
+    if (first.kind === 'announceStall') {
+      // Allow twice as many entries, because each further announcement restarts the command.
+      txn.progress.announcedEntries = 2 * first.entries;
+      return this.announce(stallMsOfRead(first.entries));
+    }
+    if (first.kind === 'clock' || first.kind === 'log') throw this.isReadOnly ? new Blocked() : new AttemptLost();
+    const isWholeTable = first.kind === 'range' && first.scanRange.count === 0;
+    const byGroup = isWholeTable
+      ? new Map(table.groups.map(({ groupId }) => [groupId, fault.needs]))
+      : Map.groupBy(fault.needs, (need) => groupOfNeed(table, need));
+    const groupIds = [...byGroup.keys()];
+    await this.participants.require(isWholeTable ? groupIds : groupIds.slice(0, 1), isWholeTable);
+    if (!isWholeTable && groupIds.length > 1)
+      await this.participants.join(new Map(groupIds.map((groupId) => [groupId, { keys: [], heads: [] }])));
+    const spec = lookupCommand(this.command.argv);
+    const readBytesMax = spec !== undefined && isRead(spec) ? this.source.readBytesMax : undefined;
+    const limits = { weight: this.command.argv.length, readBytesMax };
+    const results = await Promise.allSettled(
+      groupIds.map(async (groupId) => {
+        const participant = this.participants.find(groupId);
+        if (participant !== undefined) this.loaded.add(participant);
+        await participant?.load(byGroup.get(groupId)!, limits);
+      }),
+    );
+    this.participants.check();
+    // A script that has missed one key only guesses the others.
+    for (const [at, result] of results.entries()) {
+      if (result.status === 'fulfilled') continue;
+      const isOfGuess = at > 0 && !isWholeTable && (result.reason instanceof Blocked || result.reason instanceof Refused);
+      if (!isOfGuess) throw result.reason;
+    }
+  }
+
+  /** Warns the other nodes that a command will block the event loop. */
+  private async announce(stallMs: number): Promise<void> {
+    if (this.isReadOnly) throw new Blocked();
+    await announceAndWait(this.source.anchor, stallMs);
+    this.participants.check();
+  }
+
+  private txnFor(tableId: number): TableTxn {
+    const existing = this.txns.get(tableId);
+    if (existing !== undefined) return existing;
+    const { topology, keyspaceEventsEnabled } = this.deps;
+    const table = topology.tableById(tableId)!;
+    const txn = new TableTxn({
+      ...{ table, participants: this.participants, nowMs: this.nowMs, isReadOnly: this.isReadOnly },
+      state: this.deps.stateOf(table, this.source.anchor),
+      keyspaceEventsEnabled,
+      featureLevel: topology.featureLevel,
+      txnForTable: (other) => this.txnFor(other),
+    });
+    this.txns.set(tableId, txn);
+    return txn;
+  }
+
+  /** The savepoint covers all tables, because one command may change two. */
+  private savepoint(): Savepoint {
+    const txns = [...this.txns.values()];
+    const savepoints = txns.map((txn) => txn.savepoint());
+    return {
+      release: () => {
+        for (const savepoint of savepoints) savepoint.release();
+      },
+      rollBack: () => {
+        for (const savepoint of savepoints) savepoint.rollBack();
+        for (const txn of this.txns.values().drop(txns.length)) txn.reset();
+      },
+    };
+  }
+}
+
+function groupOfNeed(table: TableInfo, need: PageNeed): number {
+  if (need.kind === 'record') return groupIdOfKey(table, need.key);
+  if (need.kind === 'page') return groupIdAt(table, need.generation.originPosition);
+  return table.groups[need.kind === 'range' ? slotOfRange(table, need.scanRange) : 0]!.groupId;
+}

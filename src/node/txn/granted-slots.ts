@@ -1,0 +1,202 @@
+/**
+ * The participants of an attempt that holds the grants of its slots (`slot/txn/grants.ts`), and commits in one round
+ * (`node/txn/commit.ts`). Each attempt has its own id, and asks each slot at most once.
+ */
+import { every, type Timer } from '../../runtime/env.js';
+import type { InternalCommand } from '../../slot/model/internal-commands.js';
+import { internalBatch } from '../../slot/model/request-body.js';
+import { isByRange } from '../../slot/model/table-layout.js';
+import { GRANT_IDLE_MS_MAX } from '../../slot/txn/grants.js';
+import { maxOf } from '../../util/lists.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { RouteOutcome } from '../routing/route.js';
+import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
+import type { TopologyView } from '../topology/topology-view.js';
+import { commitParts } from './commit.js';
+import { FetchBudget } from './fetched-rows.js';
+import { confirmLeaders, LocalParticipant } from './local-participant.js';
+import { AttemptLost, Blocked, type CommitOutcome, type DeclaredKeys, type Part, type Participant, type Participants } from './participant.js';
+import { ignoreRefusal, RemoteParticipant, ROWS_PER_FETCH_MAX } from './remote-participant.js';
+import type { SlotAvailability } from './slot-availability.js';
+import type { TxnNode } from './txn-node.js';
+
+export const NO_KEYS: DeclaredKeys = { keys: [], heads: [] };
+
+type Refusal = Extract<RouteOutcome, { kind: 'rejected' }>['reason'];
+
+export class GrantedSlots implements Participants {
+  readonly logsEffects = true;
+  private readonly joined = new Map<number, LocalParticipant | RemoteParticipant>();
+  /** The slots that have been asked for their grant, with the local replica if that was asked. */
+  private readonly asked = new Map<number, NodeSlot | undefined>();
+  /** The slots that need no release, because they have been sent one or their part. */
+  private readonly left = new Set<number>();
+  private readonly budget: FetchBudget;
+  private lazyQueue: SessionQueue | undefined;
+  private keepAlive: Timer | undefined;
+  private isLost = false;
+  private isEnded = false;
+
+  constructor(
+    private readonly node: TxnNode,
+    private readonly availability: SlotAvailability,
+    private readonly topology: TopologyView,
+    private readonly id: string,
+    private readonly startedAtMs: number,
+  ) {
+    this.budget = new FetchBudget(node.fetchBytesMax);
+  }
+
+  get stampMs(): number {
+    return maxOf(this.joined.values().map(({ stampMs }) => stampMs), 0);
+  }
+
+  find(groupId: number): Participant | undefined {
+    if (!this.asked.has(groupId)) {
+      const slot = this.node.replicas.get(groupId);
+      if (slot?.admission.lockQueue.grants.isFree) this.askLocal(slot, false, false, (refusal) => (this.isLost ||= refusal !== undefined));
+    }
+    const participant = this.joined.get(groupId);
+    return participant?.slot === undefined || participant.slot.state.locks.grantee === this.id ? participant : undefined;
+  }
+
+  async join(wanted: ReadonlyMap<number, DeclaredKeys>, countsKeys = false): Promise<void> {
+    const missing = [...wanted].filter(([groupId]) => !this.asked.has(groupId) && !this.availability.isDown(groupId));
+    if (missing.length > 0) await this.askAll(missing, countsKeys);
+    this.check();
+    const loads = [...wanted].flatMap(([groupId, keys]) => this.joined.get(groupId)?.preload(keys) ?? []);
+    if (loads.length === 0) return;
+    await Promise.all(loads);
+    this.check();
+  }
+
+  async require(groupIds: readonly number[], countsKeys = false): Promise<void> {
+    await this.join(new Map(groupIds.map((groupId) => [groupId, NO_KEYS])), countsKeys);
+    if (groupIds.some((groupId) => !this.joined.has(groupId))) throw new Blocked();
+  }
+
+  /** Resolves once each slot has given its grant or counts as unavailable. */
+  private askAll(wanted: readonly (readonly [number, DeclaredKeys])[], countsKeys: boolean): Promise<void> {
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const isAlone = this.asked.size + wanted.length === 1;
+    const pending = new Set(wanted.map(([groupId]) => groupId));
+    const settle = (groupId: number, refusal: Refusal | undefined): void => {
+      if (!pending.delete(groupId)) return;
+      if (refusal === 'busy' || refusal === 'moved') reject(new AttemptLost(refusal === 'busy' ? groupId : undefined));
+      else if (refusal !== undefined && !this.isEnded) this.giveUp(groupId);
+      if (pending.size === 0) resolve();
+    };
+    for (const [groupId, keys] of wanted) {
+      const slot = this.node.replicas.get(groupId);
+      if (slot?.isLeader) this.askLocal(slot, isAlone, countsKeys, (refusal) => settle(groupId, refusal));
+      else this.askRemote(groupId, keys, isAlone, countsKeys).then((refusal) => settle(groupId, refusal), reject);
+    }
+    // No other transaction of a table with one slot could run instead.
+    const mustGiveWay = !isAlone || this.topology.locate(wanted[0]![0])?.table.slots !== 1;
+    if (pending.size === 0 || !mustGiveWay) return promise;
+    const timer = this.node.env.after(this.availability.patienceMs, () => {
+      for (const groupId of pending) settle(groupId, 'timeout');
+    });
+    return promise.finally(() => timer.cancel());
+  }
+
+  private askLocal(slot: NodeSlot, isAlone: boolean, countsKeys: boolean, done: (refusal: Refusal | undefined) => void): void {
+    const { env, router } = this.node;
+    const { groupId } = slot.descriptor;
+    this.asked.set(groupId, slot);
+    slot.admission.lockQueue.grants.request({
+      ...{ txnId: this.id, startedAtMs: this.startedAtMs, isAlone, countsKeys, from: undefined },
+      expectedRange: this.topology.expectedRange(groupId),
+      deadlineMs: env.cachedMonotonicMs() + router.settings.requestTimeoutMs,
+      done: (refusal) => {
+        if (refusal === undefined) this.joined.set(groupId, new LocalParticipant(slot, false));
+        if (refusal === 'moved') router.node.rangeReported(groupId, slot.state.range, this.topology.epoch);
+        done(refusal);
+      },
+    });
+  }
+
+  private async askRemote(groupId: number, wanted: DeclaredKeys, isAlone: boolean, countsKeys: boolean): Promise<Refusal | undefined> {
+    const { id: txnId, startedAtMs } = this;
+    this.asked.set(groupId, undefined);
+    const keys = wanted.keys.length + wanted.heads.length <= ROWS_PER_FETCH_MAX ? wanted : NO_KEYS;
+    const body = internalBatch({ kind: 'grant', txnId, startedAtMs, isAlone, countsKeys, ...keys });
+    const outcome = await sendToSlot(this.queue, groupId, 'write', body, this.topology.expectedRange(groupId));
+    // The slot has given its grant, but could not read the keys. The commands find out which one is at fault.
+    const hasNoRows = outcome.kind === 'rejected' && (outcome.reason === 'corrupt' || outcome.reason === 'replyTooLarge');
+    if (outcome.kind !== 'done' && !hasNoRows) return outcome.kind === 'rejected' ? outcome.reason : 'timeout';
+    if (this.left.has(groupId)) return 'timeout';
+    const send = (kind: 'read' | 'write', command: InternalCommand) => this.send(groupId, kind, command);
+    const participant = new RemoteParticipant(txnId, send, isByRange(this.topology.locate(groupId)!.table), this.budget);
+    if (outcome.kind === 'done') await Promise.try(() => participant.onFetched(outcome.replies[0]!, keys)).catch(ignoreRefusal);
+    else await participant.confirm();
+    if (this.left.has(groupId)) return 'timeout';
+    this.joined.set(groupId, participant);
+    this.keepAlive ??= every(this.node.env, GRANT_IDLE_MS_MAX / 4, () => {
+      for (const remote of this.remotes) remote.confirm().catch(() => (this.isLost = true));
+    });
+    return undefined;
+  }
+
+  private giveUp(groupId: number): void {
+    this.releaseSlot(groupId);
+    this.availability.onDown(groupId);
+  }
+
+  check(): void {
+    for (const { slot } of this.joined.values()) this.isLost ||= slot !== undefined && slot.state.locks.grantee !== this.id;
+    if (this.isLost) throw new AttemptLost();
+  }
+
+  confirm(): Promise<void> | undefined {
+    this.check();
+    const locals = [...this.joined.values()].filter((participant) => participant instanceof LocalParticipant);
+    const confirmation = confirmLeaders(locals);
+    const { remotes } = this;
+    if (confirmation === undefined && remotes.length === 0) return undefined;
+    return Promise.all([confirmation, ...remotes.map((remote) => remote.confirm())]).then(() => this.check());
+  }
+
+  commit(parts: readonly Part[]): Promise<CommitOutcome> {
+    this.check();
+    const outcome = commitParts(this.node, this.id, parts, (groupId, command, receipts) => {
+      const slot = this.asked.get(groupId);
+      if (slot === undefined) this.left.add(groupId);
+      if (slot === undefined || (command.kind !== 'part' && !slot.isLeader)) return this.send(groupId, 'write', command);
+      const deadlineMs = this.node.env.cachedMonotonicMs() + this.node.router.settings.requestTimeoutMs;
+      const request = { session: this.node.session, kind: 'write', allowFollowerRead: false, deadlineMs } as const;
+      return new Promise((done) => slot.execute({ ...request, body: internalBatch(command), precomputed: receipts, done }, 0));
+    });
+    this.release();
+    return outcome;
+  }
+
+  release(): void {
+    if (this.isEnded) return;
+    this.isEnded = true;
+    this.keepAlive?.cancel();
+    for (const groupId of this.asked.keys()) this.releaseSlot(groupId);
+    for (const participant of this.joined.values()) if (participant instanceof LocalParticipant) participant.unpin();
+  }
+
+  private releaseSlot(groupId: number): void {
+    if (this.left.has(groupId)) return;
+    this.left.add(groupId);
+    const slot = this.asked.get(groupId);
+    if (slot !== undefined) slot.admission.lockQueue.grants.release(this.id);
+    else void this.send(groupId, 'write', { kind: 'release', txnId: this.id });
+  }
+
+  private send(groupId: number, kind: 'read' | 'write', command: InternalCommand): Promise<RouteOutcome> {
+    return sendToSlot(this.queue, groupId, kind, internalBatch(command));
+  }
+
+  private get queue(): SessionQueue {
+    this.lazyQueue ??= new SessionQueue(this.node.router, this.id);
+    return this.lazyQueue;
+  }
+
+  private get remotes(): readonly RemoteParticipant[] {
+    return [...this.joined.values()].filter((participant) => participant instanceof RemoteParticipant);
+  }
+}

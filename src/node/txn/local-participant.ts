@@ -1,0 +1,153 @@
+/** A participant that this node leads. The transaction reads its buffer pool directly, and pins what it has loaded. */
+import { RESTORING } from '../../bulk-load/state-machine.js';
+import { isFenced } from '../../bulk-load/fence.js';
+import { toKeyName } from '../../slot/model/key-encoding.js';
+import { internalBatch, type WatchedKeys } from '../../slot/model/request-body.js';
+import { PageFault, type PageNeed, type ScanRange } from '../../slot/model/txn.js';
+import type { Generation } from '../../slot/model/value-body.js';
+import type { CompactRecord } from '../../slot/state/pool/cached-record.js';
+import type { PageId } from '../../slot/state/pool/page-pool.js';
+import type { ScanIndexPage } from '../../slot/state/scan/scan-index.js';
+import { LoadProgress } from '../../slot/state/scan/scan-index-loader.js';
+import { ReadView } from '../../slot/state/view.js';
+import type { PageNumber, TreePage } from '../../slot/tree/tree.js';
+import type { NodeSlot } from '../node-slot.js';
+import { AttemptLost, Blocked, type DeclaredKeys, type LoadLimits, type Participant, Refused } from './participant.js';
+
+export class LocalParticipant implements Participant {
+  readonly term: number;
+  private readonly stateId: number;
+  private readonly progress = new LoadProgress();
+  private readonly view: ReadView;
+  private hasPins = false;
+
+  /** A transaction that only reads has no grant, and ignores shared locks. */
+  constructor(
+    readonly slot: NodeSlot,
+    private readonly isReadOnly: boolean,
+  ) {
+    this.term = slot.raft.term;
+    this.stateId = slot.state.stateId;
+    this.view = new ReadView(slot.state, 0, this.progress, 0);
+  }
+
+  /** False after an election, a split or a merge. */
+  get isCurrent(): boolean {
+    return this.slot.raft.term === this.term && this.slot.state.stateId === this.stateId;
+  }
+
+  get stampMs(): number {
+    return this.slot.clock.lastStampMs;
+  }
+
+  get keyCount(): number | undefined {
+    const { locks, keys } = this.slot.state;
+    return this.isReadOnly || !locks.hasNoLockHolders || isFenced(this.view) ? undefined : keys;
+  }
+
+  hasRecord(name: string, isHeadEnough: boolean): boolean {
+    const { state } = this.slot;
+    return (isHeadEnough ? state.findHead(name) : state.find(name)) !== undefined && !this.isLocked(name);
+  }
+
+  record(key: Buffer, name: string, isHeadEnough: boolean): CompactRecord | undefined {
+    if (!this.hasRecord(name, isHeadEnough)) {
+      const isLoaded = !this.isLocked(name) && this.findMissing([key], isHeadEnough).length === 0;
+      if (!isLoaded) throw new PageFault([{ kind: 'record', key, headOnly: isHeadEnough }]);
+    }
+    return this.view.storedRecord(key, name, isHeadEnough);
+  }
+
+  readPage(page: PageId): TreePage {
+    return this.view.readPage(page);
+  }
+
+  prefetchPages(generation: Generation, pages: readonly PageNumber[]): void {
+    this.view.prefetchPages(generation, pages);
+  }
+
+  isFullyCached(generation: Generation): boolean {
+    return this.view.isFullyCached(generation);
+  }
+
+  names(range: ScanRange): ScanIndexPage {
+    return this.view.storedNames(range);
+  }
+
+  preload({ keys, heads }: DeclaredKeys): Promise<void> | undefined {
+    if (this.slot.state.isFullyCached) return undefined;
+    const needs = this.findMissing(keys, false).concat(this.findMissing(heads, true));
+    // A key that cannot be read fails only the transaction that needs it.
+    return needs.length === 0 ? undefined : this.slot.loader.load(needs, new LoadProgress(), this).then(() => {});
+  }
+
+  async load(needs: readonly PageNeed[], { weight, readBytesMax }: LoadLimits): Promise<void> {
+    const { slot, progress } = this;
+    const [first] = needs;
+    if (isFenced(this.view)) throw new Refused(RESTORING);
+    if (first?.kind === 'record' && this.isLocked(toKeyName(first.key))) throw new Blocked();
+    if (first?.kind === 'range' && this.keyCount === undefined) throw new Blocked();
+    if (first?.kind === 'range' && first.scanRange.count === 0) return;
+    this.hasPins = true;
+    progress.readBytesMax = readBytesMax;
+    progress.onFault(needs, this, weight);
+    const corruption = await slot.loader.load(needs, progress, this);
+    if (corruption) {
+      slot.unreadable.onReadFailed(corruption);
+      throw new Refused(slot.unreadable.rejection);
+    }
+    if (progress.restarts?.isOverLimit) throw new Refused('replyTooLarge');
+    slot.loader.onAttempt(progress);
+  }
+
+  endCommand(): void {
+    this.progress.recordFaults = 0;
+    this.progress.restarts = undefined;
+  }
+
+  isUntouched({ token, keys }: WatchedKeys): boolean {
+    const names = keys.map(toKeyName);
+    if (names.some((name) => this.isLocked(name))) throw new Blocked();
+    return this.slot.state.watches.isUntouched(names, token);
+  }
+
+  track(nodeId: number, keys: readonly Buffer[]): void {
+    this.slot.admission.trackKeys(nodeId, keys);
+  }
+
+  unpin(): void {
+    if (this.hasPins) this.slot.loader.release(this);
+    this.hasPins = false;
+  }
+
+  private findMissing(keys: readonly Buffer[], isHeadEnough: boolean): readonly PageNeed[] {
+    this.hasPins = true;
+    return this.slot.loader.missingRecordsOfEntry(keys, isHeadEnough, this);
+  }
+
+  /** A slot that is being restored counts as locked, so that `load` reports it. */
+  private isLocked(name: string): boolean {
+    const { locks } = this.slot.state;
+    if (isFenced(this.view)) return true;
+    return !locks.isEmpty && (this.isReadOnly ? locks.blocksRead(name) : locks.blocksWrite(name));
+  }
+}
+
+const CONFIRM = internalBatch({ kind: 'confirm', txnId: undefined });
+
+/**
+ * Confirms that this node has led the slots until now, which takes no round while it holds their leases. Throws or
+ * rejects with `AttemptLost` otherwise.
+ */
+export function confirmLeaders(participants: readonly LocalParticipant[]): Promise<void> | undefined {
+  const rounds: Promise<void>[] = [];
+  for (const { slot, term } of participants) {
+    if (slot.raft.term === term && slot.admission.reads.confirmLease(slot.clock.coarseNowMs())) continue;
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const deadlineMs = slot.env.monotonicMs() + slot.settings.requestTimeoutMs;
+    const request = { session: 'confirm', kind: 'read', allowFollowerRead: false, body: CONFIRM, deadlineMs } as const;
+    slot.execute({ ...request, done: ({ kind }) => (kind === 'done' ? resolve() : reject(new AttemptLost())) }, term);
+    rounds.push(promise);
+  }
+  return rounds.length === 0 ? undefined : Promise.all(rounds).then(() => {});
+}

@@ -1,0 +1,122 @@
+/**
+ * Finishes cross-slot transactions without the node that ran them (docs/internals/transactions.md). It runs on the leader
+ * of each slot, and needs only the records in the slots.
+ *
+ * - A part that stays unresolved is committed if every other slot has its part, or has committed it. Otherwise it is
+ *   aborted. The question goes through the other slot's log, so a part that is not there by then never will be.
+ * - The record of a commit is deleted once no slot has an unresolved part that could ask for it.
+ */
+import { PART_STATES, type InternalCommand } from '../../slot/model/internal-commands.js';
+import { internalBatch } from '../../slot/model/request-body.js';
+import type { Reply } from '../../resp/reply.js';
+import { COMMITTED_PREFIX, decodePartRecord, listParts, UNRESOLVED_PREFIX } from '../../slot/txn/part.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
+import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
+import { tablesOfTxn } from './txn-id.js';
+import type { TxnNode } from './txn-node.js';
+
+/** A part counts as abandoned if two consecutive sweeps find it. */
+export const SWEEP_INTERVAL_MS = 200;
+
+export class PartRecovery {
+  /** The unresolved parts that the previous sweep found, as `groupId/txnId`. */
+  private seen = new Set<string>();
+  /** The parts and slots for which a request is in flight. */
+  private readonly busy = new Set<string>();
+  private readonly active: RecentlyActiveReplicas;
+  private queue: SessionQueue | undefined;
+
+  constructor(private readonly node: TxnNode) {
+    this.active = node.replicas.trackActiveReplicas();
+  }
+
+  sweep(): void {
+    const seen = new Set<string>();
+    const lists = new Map<number, Promise<ReadonlySet<string> | undefined>>();
+    const listUnresolved = (groupId: number) => lists.getOrInsertComputed(groupId, () => this.listUnresolved(groupId));
+    for (const slot of this.active.take()) {
+      if (!slot.isLeader) continue;
+      // A new leader's state may lack entries of earlier terms or, in an async group, have some that can still be lost.
+      const isCaughtUp = slot.applier.settledTerm === slot.raft.term;
+      const [unresolved, committed] = [UNRESOLVED_PREFIX, COMMITTED_PREFIX].map((prefix) => listParts(slot.state.internal, prefix));
+      if (!isCaughtUp || unresolved!.length + committed!.length > 0) this.active.markActive(slot);
+      if (!isCaughtUp) continue;
+      const { groupId } = slot.descriptor;
+      for (const txnId of unresolved!) {
+        const name = `${groupId}/${txnId}`;
+        if (this.seen.has(name)) this.runOnce(name, () => this.resolve(slot, txnId));
+        seen.add(name);
+      }
+      if (committed!.length > 0) this.runOnce(String(groupId), () => this.forget(slot, committed!, listUnresolved));
+    }
+    this.seen = seen;
+  }
+
+  private runOnce(name: string, run: () => Promise<void>): void {
+    if (this.busy.has(name)) return;
+    this.busy.add(name);
+    void run().finally(() => this.busy.delete(name));
+  }
+
+  private async resolve(slot: NodeSlot, txnId: string): Promise<void> {
+    const { groupId } = slot.descriptor;
+    const { groupIds } = decodePartRecord(slot.state.internal.get(UNRESOLVED_PREFIX + txnId)!);
+    const { promise: decision, resolve: decide } = Promise.withResolvers<boolean | undefined>();
+    // One slot that has no part, or has committed, decides even if others are unavailable.
+    const states = groupIds
+      .filter((other) => other !== groupId)
+      .map(async (other) => {
+        const state = await this.inquire(other, txnId);
+        if (state === PART_STATES.none || state === PART_STATES.committed) decide(state === PART_STATES.committed);
+        return state;
+      });
+    void Promise.all(states).then((all) => decide(all.every((state) => state === PART_STATES.unresolved) || undefined));
+    const commits = await decision;
+    // If the commit was forgotten in the meantime, this slot has resolved its part already, and this changes nothing.
+    if (commits !== undefined) await this.send(groupId, 'write', { kind: 'resolve', txnId, commits });
+  }
+
+  private async inquire(groupId: number, txnId: string): Promise<number | undefined> {
+    const fate = this.fateOfGroup(groupId, txnId);
+    // A slot is merged only after it has forgotten its commits. A dropped table leaves the decision to the other slots.
+    if (fate !== undefined) return fate === 'merged' ? PART_STATES.none : PART_STATES.unresolved;
+    const reply = await this.send(groupId, 'write', { kind: 'inquire', txnId });
+    return reply?.kind === 'integer' ? Number(reply.value) : undefined;
+  }
+
+  private async forget(
+    slot: NodeSlot,
+    txnIds: readonly string[],
+    listUnresolved: (groupId: number) => Promise<ReadonlySet<string> | undefined>,
+  ): Promise<void> {
+    const { internal } = slot.state;
+    const groupsOf = (txnId: string): readonly number[] =>
+      decodePartRecord(internal.get(COMMITTED_PREFIX + txnId)!).groupIds.filter((groupId) => this.fateOfGroup(groupId, txnId) === undefined);
+    const groups = txnIds.map(groupsOf);
+    const lists = new Map<number, ReadonlySet<string> | undefined>();
+    await Promise.all([...new Set(groups.flat())].map(async (groupId) => lists.set(groupId, await listUnresolved(groupId))));
+    const finished = txnIds.filter((txnId, at) => groups[at]!.every((groupId) => lists.get(groupId)?.has(txnId) === false));
+    if (finished.length > 0) await this.send(slot.descriptor.groupId, 'write', { kind: 'forgetParts', txnIds: finished });
+  }
+
+  private async listUnresolved(groupId: number): Promise<ReadonlySet<string> | undefined> {
+    const reply = await this.send(groupId, 'read', { kind: 'listParts' });
+    if (reply?.kind !== 'array') return undefined;
+    return new Set(reply.items.map((item) => (item.kind === 'bulk' ? item.bytes.toString('latin1') : '')));
+  }
+
+  /** Returns undefined if the group exists, or this node has yet to learn of it. */
+  private fateOfGroup(groupId: number, txnId: string): 'merged' | 'dropped' | undefined {
+    const topology = this.node.publishedTopology();
+    if (topology.locate(groupId) !== undefined || topology.splitCreating(groupId) !== undefined) return undefined;
+    if (tablesOfTxn(txnId).some((tableId) => topology.isTableDropped(tableId))) return 'dropped';
+    return topology.isGroupGone(groupId) ? 'merged' : undefined;
+  }
+
+  private async send(groupId: number, kind: 'read' | 'write', command: InternalCommand): Promise<Reply | undefined> {
+    this.queue ??= new SessionQueue(this.node.router, `${this.node.session}:recovery`);
+    const outcome = await sendToSlot(this.queue, groupId, kind, internalBatch(command));
+    return outcome.kind === 'done' ? outcome.replies[0] : undefined;
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Remembers the slots that have not given their grant in time. A batch holds the grants of other slots while it waits, so
+ * it must not wait for such a slot again. A probe that holds nothing finds out when the slot is back.
+ */
+import { pause } from '../../runtime/env.js';
+import { internalBatch } from '../../slot/model/request-body.js';
+import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
+import type { TxnNode } from './txn-node.js';
+
+/** A slot that was only slow doubles the limit, for a while. */
+const PATIENCE_MS = { min: 400, max: 3200, resetAfter: 10_000 };
+const PROBE_PAUSE_MS = 20;
+
+export class SlotAvailability {
+  private readonly down = new Map<number, { isWanted: boolean }>();
+  private patience = { ms: PATIENCE_MS.min, untilMs: 0 };
+  isClosed = false;
+
+  constructor(private readonly node: TxnNode) {}
+
+  /** How long a batch waits for a grant. */
+  get patienceMs(): number {
+    return this.node.env.cachedMonotonicMs() < this.patience.untilMs ? this.patience.ms : PATIENCE_MS.min;
+  }
+
+  isDown(groupId: number): boolean {
+    const state = this.down.get(groupId);
+    if (state !== undefined) state.isWanted = true;
+    return state !== undefined;
+  }
+
+  onDown(groupId: number): void {
+    if (this.down.has(groupId)) return;
+    const state = this.down.getOrInsert(groupId, { isWanted: true });
+    void this.probe(groupId, state).then(() => this.down.delete(groupId));
+  }
+
+  private async probe(groupId: number, state: { isWanted: boolean }): Promise<void> {
+    const { env, router } = this.node;
+    const ms = Math.min(PATIENCE_MS.max, 2 * this.patienceMs);
+    while (state.isWanted && !this.isClosed) {
+      state.isWanted = false;
+      const txnId = this.node.nextTxnId();
+      const queue = new SessionQueue(router, txnId);
+      const options = { startedAtMs: Math.floor(env.wallMs()), isAlone: true, countsKeys: false };
+      const grant = internalBatch({ kind: 'grant', txnId, ...options, heads: [], keys: [] });
+      const outcome = await sendToSlot(queue, groupId, 'write', grant, this.node.topology().expectedRange(groupId));
+      void sendToSlot(queue, groupId, 'write', internalBatch({ kind: 'release', txnId }));
+      if (outcome.kind === 'done') this.patience = { ms, untilMs: env.monotonicMs() + PATIENCE_MS.resetAfter };
+      if (outcome.kind === 'done' || (outcome.kind === 'rejected' && outcome.reason === 'moved')) return;
+      await pause(env, PROBE_PAUSE_MS);
+    }
+  }
+}
