@@ -65,8 +65,8 @@ export class AppendWorkload implements Workload {
   check({ operations }: History): CheckResult[] {
     const transactions = operations.filter(({ outcome }) => outcome !== 'fail').map(transactionOf);
     const summary = `${transactions.length} transactions`;
-    const [first, ...others] = checkAppends(transactions);
-    if (first !== undefined) return [fail('one order', `${1 + others.length} problems, ${summary}`, first)];
+    const violation = checkAppends(transactions);
+    if (violation !== undefined) return [fail('one order', summary, violation)];
     return [transactions.length > 0 ? pass('one order', summary) : invalid('one order', summary)];
   }
 

@@ -31,13 +31,13 @@ test('accepts any order of concurrent transactions, and either outcome of an unk
     txn('E', 5, Infinity, 'y+3'),
     last('x=1,2', 'y=1,2'),
   ];
-  assert.deepEqual(checkAppends(seen), []);
+  assert.equal(checkAppends(seen), undefined);
 });
 
 test('detects each kind of anomaly and names the transactions involved', () => {
   const histories: readonly (readonly [fault: RegExp, ...history: AppendTransaction[]])[] = [
     [
-      /no order.*A.*seen by.*B.*missed 1 in y/s,
+      /no order(?=.*A)(?=.*seen by\nB).*missed 1 in y/s,
       txn('A', 1, 9, 'x+1', 'y+1'),
       txn('B', 2, 8, 'x=1', 'y='),
       last('x=1', 'y=1'),
@@ -46,18 +46,18 @@ test('detects each kind of anomaly and names the transactions involved', () => {
     [/no order.*missed/s, txn('A', 1, 9, 'x+1', 'y='), txn('B', 2, 8, 'y+1', 'x='), last('x=1', 'y=1')],
     [/no order.*had ended before/s, txn('A', 1, 2, 'x+1'), txn('B', 3, 4, 'x='), last('x=1')],
     [
-      /no order.*precedes in/s,
+      /no order.*in x.*in y/s,
       txn('A', 1, 9, 'x+1', 'y+1'),
       txn('B', 2, 8, 'x+2', 'y+2'),
       last('x=1,2', 'y=2,1'),
     ],
-    [/B saw 2, others saw 1 2/, txn('A', 1, 9, 'x+1'), txn('B', 2, 8, 'x+2', 'x=2'), last('x=1,2')],
-    [/duplicate value/, txn('A', 1, 2, 'x+1'), last('x=1,1')],
-    [/A is lost/, txn('A', 1, 2, 'x+1'), last('x=')],
-    [/A is partially lost: 1 in y/, txn('A', 1, Infinity, 'x+1', 'y+1'), last('x=1', 'y=')],
+    [/2 also follows nothing/, txn('A', 1, 9, 'x+1'), txn('B', 2, 8, 'x+2', 'x=2'), last('x=1,2')],
+    [/1 also follows nothing/, txn('A', 1, 2, 'x+1'), last('x=1,1')],
+    [/no order.*it left nothing in x/s, txn('A', 1, 2, 'x+1'), last('x=')],
+    [/no order.*it left nothing in y/s, txn('A', 1, Infinity, 'x+1', 'y+1'), last('x=1', 'y=')],
     [/never sent/, last('x=1')],
   ];
-  for (const [fault, ...history] of histories) assert.match(checkAppends(history).join('\n'), fault);
+  for (const [fault, ...history] of histories) assert.match(checkAppends(history) ?? '', fault);
 });
 
 test('accepts serial histories with widened intervals, and rejects them once a read is made stale', () => {
@@ -78,12 +78,12 @@ test('accepts serial histories with widened intervals, and rejects them once a r
       history.push({ label: `T${at}`, start, end, appends, reads });
     }
     history.push({ ...last(), reads: [...lists].map(([key, values]) => ({ key, values })) });
-    assert.deepEqual(checkAppends(history), []);
+    assert.equal(checkAppends(history), undefined);
     const old = history.findIndex(
       ({ reads }, at) => at > 20 && reads.some(({ values }) => values.length > 8),
     );
     const reads = history[old]!.reads.map(({ key, values }) => ({ key, values: values.slice(0, -8) }));
-    if (checkAppends(history.with(old, { ...history[old]!, reads })).length > 0) found++;
+    if (checkAppends(history.with(old, { ...history[old]!, reads })) !== undefined) found++;
   }
   assert.equal(found, 100);
 });
@@ -96,5 +96,5 @@ test('finds a violation at the start of a long history', () => {
     values.push(`${at}`);
   }
   history.push({ ...last(), start: 900_000, end: 900_001, reads: [{ key: 'x', values }] });
-  assert.match(checkAppends(history).join(), /A[^T]*had ended before[^T]*B[^T]*missed 0 in x/);
+  assert.match(checkAppends(history) ?? '', /^[^T]*missed 0 in x[^T]*$/);
 });

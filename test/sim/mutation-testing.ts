@@ -234,11 +234,8 @@ const CHECKERS: readonly (readonly [pattern: RegExp, checker: string])[] = [
   [/is in the log|was rejected|was acknowledged/, 'write ledger'],
   [/not linearizable/, 'linearizability'],
   [/which it (wrote later|had overwritten)|session's order/, 'session order'],
-  [/partially applied MSET/, 'atomicity'],
-  [
-    /partially applied transaction|is partially lost|no order explains|saw .*, others/,
-    'cross-slot transactions',
-  ],
+  [/partially applied MSET|multi-key command is torn/, 'atomicity'],
+  [/partially applied transaction|is partially lost|not (strictly )?serializable/, 'cross-slot transactions'],
   [/exists after its expiry/, 'expiry'],
   [
     /elsewhere, .* on machine|a row of state|rows under|changed without a write|state of no replica/,

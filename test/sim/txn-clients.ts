@@ -18,7 +18,7 @@ export function startTxnClients(
   const { scenario, scheduler, history } = sim;
   const { distTxns, bursts, runDurationUs, machines, workload } = scenario;
   const settings = distTxns ?? { clients: 0, accounts: 2, lists: 1, pauseUsMax: 1 };
-  const txnWorkload = new TxnWorkload(settings, sim.rng(8), () => history.next(), !workload.flushes);
+  const txnWorkload = new TxnWorkload(settings, sim.rng(8), () => history.next(), workload.flushes);
   for (let at = 0; at < settings.clients; at++) {
     const rng = sim.rng(801 + at);
     const nextCommand = txnWorkload.newClient();

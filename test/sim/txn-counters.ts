@@ -32,6 +32,7 @@ export class TxnCounters {
 
   constructor(
     private readonly random: Random,
+    private readonly mayFlush: boolean,
     private readonly assertHolds: (holds: boolean, what: string) => void,
   ) {}
 
@@ -122,6 +123,9 @@ export class TxnCounters {
   }
 
   private assertWithin(key: string, found: number, min: number, max: number): void {
-    this.assertHolds(min <= found && found <= max, `${key} is ${found}, expected ${min} to ${max}`);
+    this.assertHolds(
+      (min <= found || this.mayFlush) && found <= max,
+      `${key} is ${found}, expected ${min} to ${max}`,
+    );
   }
 }

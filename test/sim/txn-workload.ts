@@ -52,12 +52,10 @@ export class TxnWorkload {
     private readonly random: Random,
     /** Returns the next position in the history's total order. */
     private readonly now: () => number,
-    /**
-     * False if the run flushes. Slots are flushed at different times, so only liveness can be checked then.
-     */
-    private readonly isChecked: boolean,
+    /** If the run flushes, acknowledged writes may disappear, but only all at once. */
+    private readonly mayFlush: boolean,
   ) {
-    this.counters = new TxnCounters(random, (holds, what) => this.assertHolds(holds, what));
+    this.counters = new TxnCounters(random, mayFlush, (holds, what) => this.assertHolds(holds, what));
   }
 
   /** Returns a command source for one client. It returns undefined between transactions. */
@@ -86,8 +84,8 @@ export class TxnWorkload {
 
   /** Checks the list history. Call it after `readAll`. */
   check(): void {
-    const violations = this.isChecked ? checkAppends([...this.appended]) : [];
-    if (violations.length > 0) throw new Error(violations.join('\n'));
+    const violation = this.mayFlush ? undefined : checkAppends([...this.appended]);
+    if (violation !== undefined) throw new Error(`not serializable: ${violation}`);
   }
 
   private randomOperation(): Command[] {
@@ -99,7 +97,7 @@ export class TxnWorkload {
     if (roll < 12) return this.readAndAppendPipelined();
     if (roll < 14) return this.extendVolatileLists();
     if (roll < 16) return this.rename();
-    if (roll < 17) return this.exec(...this.readRing());
+    if (roll < 17) return this.execOrSend(...this.readRing());
     if (roll < 18) return this.addToSets();
     if (roll < 19) return [{ argv: ['SUNIONSTORE', SETS[2]!, SETS[0]!, SETS[1]!], settle: () => {} }];
     return this.exec(...this.readSets());
@@ -294,7 +292,7 @@ export class TxnWorkload {
         // its reply.
         if (found?.kind === 'error' && found.text.startsWith('TRYAGAIN')) return;
         this.assertHolds(
-          found?.kind === 'array' && found.items.length === 1,
+          found?.kind === 'array' && this.isRingSize(found.items.length),
           `KEYS found ${JSON.stringify(found)}`,
         );
       };
@@ -303,8 +301,15 @@ export class TxnWorkload {
     return [
       [['EXISTS', ...keys]],
       ([count]) =>
-        this.assertHolds(numberOf(count!) === 1, `the ring of ${keys[0]} has ${numberOf(count!)} keys`),
+        this.assertHolds(
+          this.isRingSize(numberOf(count!)),
+          `the ring of ${keys[0]} has ${numberOf(count!)} keys`,
+        ),
     ];
+  }
+
+  private isRingSize(keys: number): boolean {
+    return keys === 1 || (keys === 0 && this.mayFlush);
   }
 
   private readSets(): readonly [readonly Args[], (replies: readonly Reply[]) => void] {
@@ -321,7 +326,13 @@ export class TxnWorkload {
   }
 
   private assertHolds(holds: boolean, what: string): void {
-    if (!holds && this.isChecked) throw new Error(`observed a partially applied transaction: ${what}`);
+    if (!holds) throw new Error(`observed a partially applied transaction: ${what}`);
+  }
+
+  /** A single command must be atomic without MULTI too. */
+  private execOrSend(commands: readonly Args[], done: (replies: readonly Reply[]) => void): Command[] {
+    if (commands.length !== 1 || this.random.below(2) === 0) return this.exec(commands, done);
+    return [{ argv: commands[0]!, settle: (outcome, reply) => outcome === 'done' && done([reply!]) }];
   }
 
   private exec(
@@ -352,13 +363,15 @@ export class TxnWorkload {
  * Returns commands one at a time, and calls `more` when none are left. Unsent commands are dropped when the
  * connection is lost.
  */
-export function inSequence(more: () => readonly Command[]): (session: string) => Command | undefined {
+export function inSequence(
+  more: (session: string) => readonly Command[],
+): (session: string) => Command | undefined {
   let remaining: Command[] = [];
   let owner = '';
   return (session) => {
     if (session !== owner) for (const { settle } of remaining.splice(0)) settle('refused', undefined);
     owner = session;
-    if (remaining.length === 0) remaining = [...more()];
+    if (remaining.length === 0) remaining = [...more(session)];
     return remaining.shift();
   };
 }

@@ -8,7 +8,7 @@
  * - `ttl`: keys that are written once, with an expiry.
  * - `list`: lists whose values are large enough to be stored in pages.
  * - `hash/f`, `zset/m`: counters in a hash field or a sorted set score.
- * - `pair`: two keys of one slot that always change together. A read must never see them differ.
+ * - `pair`: two keys that always change together. A read must never see them differ.
  * - `doc/field`: registers in JSON documents.
  * - `bloom/item`: items of Bloom filters. Other probabilistic types are only compared between replicas.
  */
@@ -244,8 +244,8 @@ export class Workload {
   }
 
   /**
-   * Returns a FLUSHALL, recorded as a separate delete of every key, because each slot is flushed at a
-   * different time.
+   * Returns a FLUSHALL. This history is checked key by key, so it records a delete of every key.
+   * `strict-clients.ts` checks that they all happen at once.
    */
   flush(session: string): Command {
     const { history } = this.deps;
@@ -296,8 +296,7 @@ export class Workload {
   }
 
   private pair(): readonly [string, string] {
-    const tag = `{pair${this.epoch()}}`;
-    return [`${tag}a`, `${tag}b`];
+    return [`pair${this.epoch()}a`, `pair${this.epoch()}b`];
   }
 
   private register(): string {

@@ -118,12 +118,15 @@ export class AppendWorkload {
   };
 
   /** Runs as an optimistic read. */
-  readonly readAcross = (tags = this.randomTags()): Command[] => this.transaction([], this.keysAcross(tags));
+  readonly readAcross = (tags = this.randomTags()): Command[] =>
+    this.random.below(2) === 0
+      ? [this.readKeys(this.keysAcross(tags))]
+      : this.transaction([], this.keysAcross(tags));
 
   /** WATCH makes a read-only transaction acquire locks. */
   readonly readAcrossWithLocks = (tags = this.randomTags()): Command[] => [
     { argv: ['WATCH', `${tags[0]}unchanged`], settle: () => {} },
-    ...this.readAcross(tags),
+    ...this.transaction([], this.keysAcross(tags)),
   ];
 
   /** Creates a large list that is about to expire, and removes its expiry in a cross-slot transaction. */
@@ -172,8 +175,8 @@ export class AppendWorkload {
   }
 
   check(): void {
-    const violations = checkAppends([...this.history]);
-    if (violations.length > 0) throw new Error(`not serializable: ${violations.join('\n')}`);
+    const violation = checkAppends([...this.history]);
+    if (violation !== undefined) throw new Error(`not serializable: ${violation}`);
   }
 
   private readKeys(keys: readonly string[], onRead?: (reads: Reads) => void): Command {
