@@ -26,6 +26,8 @@ export interface ClusterOptions {
   readonly nodes: number;
   /** Number of slots of the default table. */
   readonly slots?: number;
+  /** Keeps a table's leaders on its home node, as in production. By default, they are spread over the nodes. */
+  readonly keepsLeadersTogether?: boolean;
   /** As in `--metadata`; undefined for the embedded store. */
   readonly metadata: string | undefined;
   /** Path of the `talus.js` to start. Defaults to the one in this checkout. */
@@ -68,7 +70,7 @@ export class Cluster {
     const base = await TalusCluster.prepare({
       ...{ directory, logDirectory, nodes, args, program },
       // Faults do more harm to a transaction whose slots have different leaders.
-      environment: { TALUS_SPREAD_LEADERS: process.env.TALUS_SPREAD_LEADERS ?? 'true' },
+      environment: { TALUS_SPREAD_LEADERS: `${!options.keepsLeadersTogether}` },
       ...{ useDefaultSettings: true, readyMsMax: READY_MS_MAX },
     });
     const directories = base.numbers.map((node) => base.nodeDirectory(node));

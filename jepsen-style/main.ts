@@ -50,9 +50,9 @@ async function runAll(options: Options): Promise<CheckResult[]> {
 
 async function checkRecordedHistory(options: Options, path: string): Promise<CheckResult[]> {
   const history = await readHistory(path);
-  const hasIncrements = history.operations.some((operation) => operation.f === 'increment');
-  const name =
-    options.workloads.length === 1 ? options.workloads[0]! : hasIncrements ? 'set-counter' : 'register';
+  const has = (f: string): boolean => history.operations.some((operation) => operation.f === f);
+  const guess = has('call') ? 'strict' : has('increment') ? 'set-counter' : 'register';
+  const name = options.workloads.length === 1 ? options.workloads[0]! : guess;
   const results = checkHistory(options, newWorkload(name), history);
   printResults(results);
   return results;

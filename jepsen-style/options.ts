@@ -7,6 +7,7 @@ import { NEMESES, type NemesisName } from './nemesis.js';
 export const WORKLOADS = [
   'register',
   'set-counter',
+  'strict',
   'wake-read',
   'async',
   'queue',
@@ -30,6 +31,8 @@ export interface Options {
   readonly slots: number;
   /** Keeps splitting, merging and moving slots during the run. */
   readonly changesSlots: boolean;
+  /** Where the leaders of a table's slots are. The default depends on the workload and the seed. */
+  readonly leaders: 'together' | 'apart' | undefined;
   readonly clients: number;
   /** Maximum number of operations per second for all clients together, or undefined for no limit. */
   readonly rate: number | undefined;
@@ -63,8 +66,8 @@ export class OptionError extends Error {
 
 export const USAGE = `npm run jepsen -- [options]
   --time S              seconds of load and faults for each workload (default: 60)
-  --workload W          register, set-counter, wake-read, async, queue, append, bank, moves, everything or all
-                        (default: all, which runs the first two, plus wake-read with pause or block)
+  --workload W          register, set-counter, strict, wake-read, async, queue, append, bank, moves, everything
+                        or all (default: all, which runs the first three, plus wake-read with pause or block)
   --nemesis N           kill, sever, pause, block, reset, part, mixed, power or none
                         (default: kill, or none with --against); power requires root
   --strikes N           number of faults that target a leader (default: depends on the nemesis)
@@ -74,6 +77,8 @@ export const USAGE = `npm run jepsen -- [options]
   --nodes N             number of nodes (default: 3, or 4 for everything)
   --slots N             number of slots of the default table (default: 8, or 1 for everything)
   --reshape             keep splitting, merging and moving slots during the run
+  --leaders L           together (on the table's home node) or apart
+                        (default: apart, but together for strict with an even seed)
   --clients N           number of clients, spread over the nodes (default: 20)
   --rate N              operations per second, except at the start of a fault (default: no limit)
   --timeout-ms N        timeout of one operation (default: 3000)
@@ -90,7 +95,9 @@ export const USAGE = `npm run jepsen -- [options]
 exit code: 0 passed, 1 failed, 2 invalid`;
 
 /** This workload chooses its own clients and faults. */
-const EVERYTHING_OPTIONS = 'workload time seed nodes slots set program metadata dir keep help'.split(' ');
+const EVERYTHING_OPTIONS = 'workload time seed nodes slots leaders set program metadata dir keep help'.split(
+  ' ',
+);
 
 const TEXT = { type: 'string' } as const;
 const FLAG = { type: 'boolean' } as const;
@@ -112,6 +119,7 @@ export function parseOptions(args: readonly string[], defaultSeed: number): Opti
     nodes: parseInteger('nodes', values.nodes ?? (isEverything ? '4' : '3'), 1),
     slots: parseInteger('slots', values.slots ?? (isEverything ? '1' : '8'), 1),
     changesSlots: values.reshape === true,
+    leaders: parseLeaders(values.leaders),
     clients: parseInteger('clients', values.clients ?? '20', 1),
     rate: values.rate === undefined ? undefined : parseInteger('rate', values.rate, 1),
     timeoutMs: parseInteger('timeout-ms', values['timeout-ms'] ?? '3000', 1),
@@ -151,6 +159,7 @@ function parseFlags(args: readonly string[]) {
         nodes: TEXT,
         slots: TEXT,
         reshape: FLAG,
+        leaders: TEXT,
         clients: TEXT,
         rate: TEXT,
         'timeout-ms': TEXT,
@@ -189,7 +198,7 @@ function rejectConflicts(options: Options): void {
     );
   if (options.against.length > 0 && needsOwnCluster(options)) {
     throw new OptionError(
-      '--against cannot be combined with a nemesis, --reshape, --without-pm, --set or --metadata',
+      '--against cannot be combined with a nemesis, --reshape, --leaders, --without-pm, --set or --metadata',
     );
   }
   if (options.against.length > 0 && options.workloads.includes('async')) {
@@ -201,13 +210,15 @@ function rejectConflicts(options: Options): void {
 }
 
 /** Returns true if any option requires a cluster that the harness starts itself. */
-function needsOwnCluster({ nemesis, changesSlots, withoutPm, metadata, nodeSettings }: Options): boolean {
-  return nemesis !== 'none' || changesSlots || withoutPm || metadata !== undefined || nodeSettings.length > 0;
+function needsOwnCluster(options: Options): boolean {
+  const { nemesis, changesSlots, leaders, withoutPm, metadata, nodeSettings } = options;
+  const isConfigured = leaders !== undefined || metadata !== undefined || nodeSettings.length > 0;
+  return nemesis !== 'none' || changesSlots || withoutPm || isConfigured;
 }
 
 function parseWorkloads(text: string, nemesis: NemesisName): readonly WorkloadName[] {
   const pausesNodes = nemesis === 'pause' || nemesis === 'block';
-  if (text === 'all') return WORKLOADS.slice(0, pausesNodes ? 3 : 2);
+  if (text === 'all') return WORKLOADS.slice(0, pausesNodes ? 4 : 3);
   const known = WORKLOADS.find((name) => name === text);
   if (!known) throw new OptionError(`--workload ${text}: expected ${WORKLOADS.join(', ')} or all`);
   return [known];
@@ -217,6 +228,11 @@ function parseNemesis(text: string): NemesisName {
   const known = NEMESES.find((name) => name === text);
   if (!known) throw new OptionError(`--nemesis ${text}: expected one of ${NEMESES.join(', ')}`);
   return known;
+}
+
+function parseLeaders(text: string | undefined): Options['leaders'] {
+  if (text === undefined || text === 'together' || text === 'apart') return text;
+  throw new OptionError(`--leaders ${text}: expected together or apart`);
 }
 
 function parseSetting(text: string): string {

@@ -33,6 +33,7 @@ import { MovesWorkload } from './workloads/moves.js';
 import { QueueWorkload } from './workloads/queue.js';
 import { RegisterWorkload } from './workloads/register.js';
 import { SetCounterWorkload } from './workloads/set-counter.js';
+import { StrictWorkload } from './workloads/strict.js';
 import { WakeReadWorkload } from './workloads/wake-read.js';
 import { readBack, type Workload, type WorkloadContext } from './workloads/workload.js';
 
@@ -52,6 +53,7 @@ interface Resources {
 export function newWorkload(name: WorkloadName): Workload {
   if (name === 'everything') return new EverythingWorkload();
   if (name === 'wake-read') return new WakeReadWorkload();
+  if (name === 'strict') return new StrictWorkload();
   if (name === 'async') return new AsyncWorkload();
   if (name === 'queue') return new QueueWorkload();
   if (name === 'append') return new AppendWorkload();
@@ -200,6 +202,8 @@ export class Run {
     const results = await runPowerFailures({ workload, context, nemesis, random, print }, this.schedule);
     recorder.fault(LOAD_ENDED, null);
     this.printCounts(recorder, 0);
+    // A workload without string keys has not been read back yet.
+    if (workload.keys().length === 0) results.push(...((await workload.conclude?.(context)) ?? []));
     return [...results, await this.stopAndCompareDisks()];
   }
 
@@ -252,6 +256,7 @@ export class Run {
       directory: this.directory,
       nodes: this.options.nodes,
       slots: this.options.slots,
+      keepsLeadersTogether: this.keepsLeadersTogether(),
       metadata,
       program,
       nodeSettings: this.nodeSettings(),
@@ -268,6 +273,11 @@ export class Run {
       this.print(`${PM_NAME} is down for the whole run`);
     }
     return cluster.nodes;
+  }
+
+  private keepsLeadersTogether(): boolean {
+    const { leaders, seed } = this.options;
+    return leaders === undefined ? this.workload.name === 'strict' && seed % 2 === 0 : leaders === 'together';
   }
 
   private nodeSettings(): string[] {
@@ -330,6 +340,7 @@ export class Run {
     ];
     parts.push(...this.options.nodeSettings);
     if (changesSlots) parts.push(`${slots} slots, with continuous splits, merges and moves`);
+    if (this.keepsLeadersTogether()) parts.push('leaders together');
     if (withoutPm) parts.push('without pm');
     if (metadata) parts.push(`metadata ${metadata}`);
     return parts.join(', ');

@@ -14,9 +14,18 @@ export type Fault =
   | 'increment twice'
   | 'refused, yet done'
   | 'half a transaction'
+  | 'ignored watch'
   | 'swapped reply';
 
+interface Session {
+  /** The commands since MULTI. */
+  queued: (readonly string[])[] | undefined;
+  /** The contents of each key when it was watched. */
+  readonly watched: Map<string, string | undefined>;
+}
+
 const FAULT_EVERY = 7;
+const OK = '+OK\r\n';
 
 export class FaultyStore {
   private readonly data = new Map<string, string>();
@@ -41,36 +50,110 @@ export class FaultyStore {
     for (const socket of this.sockets) socket.destroy();
   }
 
+  /** Returns a function that executes the commands of one connection, and returns their encoded replies. */
+  connect(): (args: readonly string[]) => string {
+    const session: Session = { queued: undefined, watched: new Map() };
+    return (args) => this.handle(args, session);
+  }
+
   private serve(socket: Socket): void {
     const parser = new RespParser();
-    const transaction: string[][] = [];
+    const handle = this.connect();
     this.sockets.add(socket);
     socket.on('error', () => {});
     socket.on('data', (chunk: Buffer) => {
       parser.push(chunk);
       let replies = '';
-      for (let next = parser.next(); next; next = parser.next())
-        replies += this.handle(requestArgs(next), transaction);
+      for (let next = parser.next(); next; next = parser.next()) replies += handle(requestArgs(next));
       socket.write(replies);
     });
   }
 
-  /** `transaction` holds the commands queued since MULTI, including MULTI itself. */
-  private handle(args: string[], transaction: string[][]): string {
-    if (args[0] === 'EXEC') {
-      const [, ...commands] = transaction.splice(0);
-      const isFaulty = this.fault === 'half a transaction' && ++this.commands % FAULT_EVERY === 0;
-      const replies = commands.map((command, at) =>
-        isFaulty && at === 0 && /PUSH|BY/.test(command[0]!) ? ':1\r\n' : this.execute(command),
-      );
-      return `*${replies.length}\r\n${replies.join('')}`;
+  private handle(args: readonly string[], session: Session): string {
+    const [name, key = ''] = args;
+    if (name === 'EXEC') return this.exec(session);
+    if (session.queued !== undefined) {
+      session.queued.push(args);
+      return '+QUEUED\r\n';
     }
-    if (transaction.length === 0 && args[0] !== 'MULTI') return this.execute(args);
-    transaction.push(args);
-    return transaction.length === 1 ? '+OK\r\n' : '+QUEUED\r\n';
+    if (name === 'MULTI') session.queued = [];
+    else if (name === 'WATCH') session.watched.set(key, this.contentsOf(key));
+    else return this.execute(args);
+    return OK;
   }
 
-  private execute([name = '', key = '', value = '']: string[]): string {
+  private exec(session: Session): string {
+    const commands = session.queued!;
+    const isAborted = [...session.watched].some(([key, contents]) => this.contentsOf(key) !== contents);
+    session.queued = undefined;
+    session.watched.clear();
+    if (isAborted && this.fault !== 'ignored watch') return '*-1\r\n';
+    const isFaulty = this.fault === 'half a transaction' && ++this.commands % FAULT_EVERY === 0;
+    return array(
+      commands.map((command, at) =>
+        isFaulty && at === 0 && /PUSH|BY/.test(command[0]!) ? ':1\r\n' : this.execute(command),
+      ),
+    );
+  }
+
+  private contentsOf(key: string): string | undefined {
+    return this.data.get(key) ?? this.lists.get(key)?.join();
+  }
+
+  private delete(key: string): boolean {
+    return this.data.delete(key) || this.lists.delete(key);
+  }
+
+  private copy(from: string, to: string): boolean {
+    if (this.data.has(from)) this.put(to, this.data.get(from)!);
+    if (this.lists.has(from)) this.lists.set(to, this.lists.get(from)!);
+    return this.contentsOf(from) !== undefined;
+  }
+
+  /** Runs the script of the `strict` workload, whose arguments are commands that follow their lengths. */
+  private evaluate([, keyCount, ...rest]: readonly string[]): string {
+    const args = rest.slice(Number(keyCount));
+    const replies: string[] = [];
+    while (args.length > 0) replies.push(this.execute(args.splice(0, Number(args.shift()))));
+    return array(replies);
+  }
+
+  private executeOnSeveralKeys(name: string, args: readonly string[]): string {
+    const [from = '', to = ''] = args;
+    switch (name) {
+      case 'MGET':
+        return array(args.map((key) => bulk(this.data.get(key))));
+      case 'MSET':
+        for (let at = 0; at < args.length; at += 2) this.put(args[at]!, args[at + 1]!);
+        return OK;
+      case 'DEL':
+        return `:${args.filter((key) => this.delete(key)).length}\r\n`;
+      case 'EXISTS':
+        return `:${args.filter((key) => this.data.has(key)).length}\r\n`;
+      case 'COPY':
+        return `:${Number(this.copy(from, to))}\r\n`;
+      case 'RENAME':
+        return this.copy(from, to) && this.delete(from) ? OK : '-ERR no such key\r\n';
+      case 'LMOVE': {
+        const [item, ...rest] = this.lists.get(from) ?? [];
+        this.lists.set(from, rest);
+        if (item !== undefined) this.lists.set(to, [...(this.lists.get(to) ?? []), item]);
+        return bulk(item);
+      }
+      case 'FLUSHDB':
+        this.data.clear();
+        this.lists.clear();
+        return OK;
+      case 'EVAL':
+      case 'EVAL_RO':
+        return this.evaluate(args);
+      default:
+        return '-ERR unknown command\r\n';
+    }
+  }
+
+  private execute([name = '', ...args]: readonly string[]): string {
+    const [key = '', value = ''] = args;
     const isFaulty = ++this.commands % FAULT_EVERY === 0;
     switch (name) {
       case 'GET': {
@@ -81,8 +164,12 @@ export class FaultyStore {
       case 'SET':
         if (!(isFaulty && this.fault === 'lost write')) this.put(key, value);
         return isFaulty && this.fault === 'refused, yet done' ? '-CLUSTERDOWN no leader\r\n' : '+OK\r\n';
-      case 'DEL':
-        return `:${this.data.delete(key) ? 1 : 0}\r\n`;
+      case 'GETSET':
+      case 'APPEND': {
+        const before = this.data.get(key);
+        this.put(key, name === 'APPEND' ? (before ?? '') + value : value);
+        return name === 'APPEND' ? `:${this.data.get(key)!.length}\r\n` : bulk(before);
+      }
       case 'INCR': {
         const step = isFaulty && this.fault === 'increment twice' ? 2 : 1;
         const next = Number(this.data.get(key) ?? 0) + step;
@@ -96,12 +183,10 @@ export class FaultyStore {
       case 'RPUSH':
         this.lists.set(key, [...(this.lists.get(key) ?? []), value]);
         return `:${this.lists.get(key)!.length}\r\n`;
-      case 'LRANGE': {
-        const items = this.lists.get(key) ?? [];
-        return `*${items.length}\r\n${items.map(bulk).join('')}`;
-      }
+      case 'LRANGE':
+        return array((this.lists.get(key) ?? []).map(bulk));
       default:
-        return '-ERR unknown command\r\n';
+        return this.executeOnSeveralKeys(name, args);
     }
   }
 
@@ -114,6 +199,10 @@ export class FaultyStore {
 
 function requestArgs(request: RespReply): string[] {
   return request.kind === 'array' ? request.items.map((item) => (item.kind === 'bulk' ? item.text : '')) : [];
+}
+
+function array(items: readonly string[]): string {
+  return `*${items.length}\r\n${items.join('')}`;
 }
 
 function bulk(text: string | undefined): string {

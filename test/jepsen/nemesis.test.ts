@@ -106,15 +106,17 @@ test('options have defaults, and invalid or conflicting options are rejected', (
     'reads: index',
     'lease-ms: 200',
   ]);
-  assert.deepEqual(parseOptions([], 7).workloads, ['register', 'set-counter']);
+  assert.deepEqual(parseOptions([], 7).workloads, ['register', 'set-counter', 'strict']);
   assert.deepEqual(parseOptions(['--nemesis', 'block'], 7).workloads, [
     'register',
     'set-counter',
+    'strict',
     'wake-read',
   ]);
   for (const args of [
     ['--workload', 'casino'],
     ['--nemesis', 'rain'],
+    ['--leaders', 'far'],
     ['--set', 'reads'],
     ['--against', 'localhost:6379', '--set', 'reads=index'],
     ['--time', '1.5'],

@@ -94,9 +94,10 @@ test('a rejected write that took effect fails both workloads', async (t) => {
 });
 
 test('atomic transactions pass, and partially applied ones fail', async (t) => {
-  for (const workload of ['append', 'bank'] as const)
+  for (const workload of ['strict', 'append', 'bank'] as const)
     assert.deepEqual((await runAgainstStore(t, workload, 'none')).failed, []);
-  assert.deepEqual((await runAgainstStore(t, 'append', 'half a transaction')).failed, ['one order']);
+  for (const workload of ['strict', 'append'] as const)
+    assert.deepEqual((await runAgainstStore(t, workload, 'half a transaction')).failed, ['one order']);
   assert.deepEqual((await runAgainstStore(t, 'bank', 'half a transaction')).failed, ['bank']);
 });
 

@@ -9,6 +9,9 @@ const RUNS = [
   ),
   '--workload async --nemesis sever',
   ...['queue', 'append', 'moves'].map((workload) => `--workload ${workload} --nemesis mixed`),
+  ...['together', 'apart'].map(
+    (leaders) => `--workload strict --nemesis mixed --reshape --leaders ${leaders}`,
+  ),
   '--workload bank --nemesis mixed --nodes 5 --reshape',
 ];
 
