@@ -7,6 +7,7 @@
  * - `--carried`: the built-in PM.
  * - `--members`: many membership changes.
  * - `--routing`: many splits, merges and misrouted requests.
+ * - `--strict`: mostly the `strict` workload, with more splits, merges and moves.
  * - `--growth`: automatic splits and merges under changing load.
  * - `--failover`: leader failures that clients must not notice.
  * - `--everything`: all features at once, compared with a model.
@@ -56,6 +57,7 @@ const OPTIONS = {
   carried: { type: 'boolean' },
   members: { type: 'boolean' },
   routing: { type: 'boolean' },
+  strict: { type: 'boolean' },
   growth: { type: 'boolean' },
   failover: { type: 'boolean' },
   everything: { type: 'boolean' },
@@ -84,6 +86,7 @@ function parseOptions(argv: readonly string[]): Options & { readonly single: boo
     ...(values.carried && { isCarried: true }),
     ...(values.members && { changesMembers: true }),
     ...(values.routing && { misroutes: true }),
+    ...(values.strict && { isStrict: true }),
     ...(values.growth && { isGrowing: true }),
     ...(values.failover && { failsOver: true }),
     ...(values.everything && { testsEverything: true }),
@@ -118,6 +121,7 @@ export function replayCommand(seed: number, options: RunOptions): string {
   if (options.isCarried) args.push('--carried');
   if (options.changesMembers) args.push('--members');
   if (options.misroutes) args.push('--routing');
+  if (options.isStrict) args.push('--strict');
   if (options.isGrowing) args.push('--growth');
   if (options.failsOver) args.push('--failover');
   if (options.testsEverything) args.push('--everything');
@@ -179,6 +183,7 @@ async function runSeeds(options: Options): Promise<number> {
     ...(failsOver && { failsOver }),
     ...(changesMembers && { changesMembers }),
     ...(misroutes && { misroutes }),
+    ...(options.isStrict && { isStrict: true }),
     ...(testsEverything && { testsEverything }),
     ...(options.focus !== undefined && { focus: options.focus }),
   };
@@ -200,7 +205,7 @@ async function runSeeds(options: Options): Promise<number> {
     onReport,
   });
   print(totals, (performance.now() - startedMs) / 1000);
-  const missed = isRandom ? uncoveredPaths(totals.counters) : [];
+  const missed = isRandom && !options.isStrict ? uncoveredPaths(totals.counters) : [];
   const requiresFullCoverage = form === 'long' && count >= SEEDS_FOR_FULL_COVERAGE;
   if (missed.length > 0)
     console.log(

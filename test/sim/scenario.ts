@@ -24,6 +24,7 @@ import type { QueueSettings } from './queue-workload.js';
 import type { ClientSettings } from './sim-client.js';
 import type { DiskSettings } from './sim-machine.js';
 import type { NetworkSettings } from './sim-network.js';
+import type { StrictClientSettings } from './strict-clients.js';
 import type { TxnSettings } from './txn-workload.js';
 import type { WorkloadSettings } from './workload.js';
 
@@ -55,6 +56,8 @@ export interface Scenario {
   readonly queues: (QueueSettings & Readonly<Record<'pushers' | 'waiters', number>>) | undefined;
   /** Clients that run cross-slot transactions. */
   readonly distTxns: TxnSettings | undefined;
+  /** Clients that run the `strict` workload. */
+  readonly strict?: StrictClientSettings;
   /** Time from the cluster's start until the faults are healed. */
   readonly runDurationUs: number;
   readonly bursts: readonly Burst[];
@@ -170,6 +173,7 @@ export function generateScenario(seed: number, form: Form = 'long'): Scenario {
     asyncTable: asyncTable(seed, machines),
     queues: queues(seed),
     distTxns: distTxns(seed, form),
+    strict: strictClients(seed, form),
     runDurationUs,
     bursts,
     faults: withSlotChanges(
@@ -208,6 +212,15 @@ function distTxns(seed: number, form: Form): TxnSettings {
     accounts: pick(random, [2, 4, 6]),
     lists: pick(random, [2, 3]),
     pauseUsMax: form === 'short' ? 400_000 : pick(random, [20_000, 100_000, 400_000]),
+  };
+}
+
+function strictClients(seed: number, form: Form): StrictClientSettings {
+  const random = seededRandom(seed, 0x57c1);
+  return {
+    clients: 2 + random.below(3),
+    volleys: form === 'short' ? 3 : 8,
+    largeBytes: pick(random, [100, 5 * KIB, 20 * KIB, 70 * KIB]),
   };
 }
 

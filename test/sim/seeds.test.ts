@@ -21,6 +21,9 @@ const REQUIRED_COUNTERS = [
   'commands done',
   'commands refused',
   'commands unknown',
+  'strict calls done',
+  'strict calls refused',
+  'strict calls unknown',
   'leaders elected',
   'votes rejected',
   'unsynced data lost',
@@ -77,6 +80,10 @@ test(`${SEEDS} random runs satisfy all invariants, and repeated runs are determi
   assert.deepEqual(failures, []);
   assert.deepEqual(totals.coverageGaps(), []);
   assert.deepEqual(missing(), []);
+});
+
+test('runs that consist mostly of the strict workload are strictly serializable', async () => {
+  for (const seed of [1, 2, 3, 4]) await simulate(seed, { form: 'short', isStrict: true });
 });
 
 test('draining microtasks synchronously gives the same trace as one event loop iteration per event', async () => {

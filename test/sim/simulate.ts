@@ -23,6 +23,7 @@ import { assertScanFinds } from './scan-all.js';
 import { type Form, generateScenario, type Scenario, verifySettings } from './scenario.js';
 import { type ClientSettings, type NextAction, SimClient } from './sim-client.js';
 import { SimCluster, type SimClusterOptions } from './sim-cluster.js';
+import { StrictClients } from './strict-clients.js';
 import { checkTxns, startTxnClients } from './txn-clients.js';
 import { type Command, parseReadResult, Workload } from './workload.js';
 
@@ -70,6 +71,7 @@ const BLOCK_SECONDS = 7;
 const PUSHER: ClientSettings = { pipeline: 2, thinkUsMax: 150_000 };
 /** After healing, clients may send up to this many extra commands for each reply that is still required. */
 const EXTRA_COMMANDS = 10;
+const STRICT_VOLLEYS_FACTOR = 5;
 
 /** Options of a run. Anything that is not set is derived from the seed. */
 export interface RunOptions {
@@ -89,6 +91,8 @@ export interface RunOptions {
   readonly changesMembers?: boolean;
   /** Two of three faults misroute requests, or split or merge slots. The table starts with four slots. */
   readonly misroutes?: boolean;
+  /** Runs much more of the `strict` workload, and less of the others. The table starts with four slots. */
+  readonly isStrict?: boolean;
   /** Runs the auto-split scenario (`auto-split-scenario.ts`) instead of a random run. */
   readonly isGrowing?: boolean;
   /** Runs the failover scenario (`failover-scenario.ts`) instead of a random run. */
@@ -118,13 +122,27 @@ function applyOptions(scenario: Scenario, options: RunOptions): Scenario {
     ...(by && { by }),
     ...(isCarried && { isCarried }),
     ...(misroutes && { slots: 4 }),
+    ...(options.isStrict && mostlyStrict(scenario)),
     faults: planned.filter(({ number }) => faults?.includes(number) ?? true),
     // A shrunk run has no minimum number of replies.
     ...(commands !== undefined && { commands, repliesMin: 0 }),
   };
 }
 
-function faultKind({ number, kind }: PlannedFault, { changesMembers, misroutes }: RunOptions): FaultKind {
+function mostlyStrict({ strict }: Scenario): Partial<Scenario> {
+  const volleys = STRICT_VOLLEYS_FACTOR * strict!.volleys;
+  return {
+    slots: 4,
+    strict: { ...strict!, volleys },
+    asyncTable: undefined,
+    queues: undefined,
+    distTxns: undefined,
+  };
+}
+
+function faultKind({ number, kind }: PlannedFault, options: RunOptions): FaultKind {
+  const { changesMembers, misroutes, isStrict } = options;
+  if (isStrict && number % 4 === 0) return number % 8 === 0 ? 'membership' : 'slots';
   if (changesMembers && number % 2 === 0) return 'membership';
   return misroutes ? ([kind, 'misroute', 'slots'] as const)[number % 3]! : kind;
 }
@@ -185,32 +203,23 @@ async function randomRun(sim: SimCluster, options: RunOptions): Promise<number> 
   };
   if (hasKeyCountClients(sim)) sim.clients.push(...(await startKeyCountClients(sim, counting)));
   const startUs = scheduler.nowUs;
+  const strict = new StrictClients(sim, scenario.strict!);
+  const generate = (session: string): Command => strict.observeFlush(workload.next(session));
   const next = (session: string): NextAction => {
-    if (commandsMax !== undefined)
-      return maySend(sim, workload, commandsMax) ? workload.next(session) : undefined;
+    if (commandsMax !== undefined) return maySend(sim, workload, commandsMax) ? generate(session) : undefined;
     const { commandCount } = workload;
     if (commandCount >= scenario.commands) return { againAtUs: startUs + scenario.runDurationUs };
     const atUs =
       nextSendTimeUs(scenario.bursts, scheduler.nowUs - startUs, commandCount) ?? scenario.runDurationUs;
-    return startUs + atUs > scheduler.nowUs ? { againAtUs: startUs + atUs } : workload.next(session);
+    return startUs + atUs > scheduler.nowUs ? { againAtUs: startUs + atUs } : generate(session);
   };
   scenario.clients.forEach((settings, i) => {
     if (options.clients?.includes(i + 1) === false) return;
     const machine = 1 + (i % scenario.machines);
     sim.clients.push(new SimClient(i + 1, machine, sim, sim.rng(100 + i), settings, next));
   });
-  const asyncWorkload = newAsyncWorkload(sim);
-  scenario.asyncTable?.clients.forEach((settings, i) => {
-    const nextCommand = (): NextAction => {
-      if (commandsMax !== undefined) return undefined;
-      const atUs =
-        nextSendTimeUs(scenario.bursts, scheduler.nowUs - startUs, asyncWorkload.commandCount) ??
-        scenario.runDurationUs;
-      return startUs + atUs > scheduler.nowUs ? { againAtUs: startUs + atUs } : asyncWorkload.next();
-    };
-    const [number, machine] = [501 + i, 1 + ((i + 1) % scenario.machines)];
-    sim.clients.push(new SimClient(number, machine, sim, sim.rng(number), settings, nextCommand));
-  });
+  const asyncWorkload = newAsyncWorkload(sim, startUs, () => commandsMax === undefined);
+  sim.clients.push(...strict.createClients(startUs, () => commandsMax === undefined));
   const queues = newQueues(sim, () => commandsMax === undefined);
   const txnWorkload = startTxnClients(sim, startUs, () => commandsMax === undefined);
   for (const client of sim.clients) client.start();
@@ -227,6 +236,7 @@ async function randomRun(sim: SimCluster, options: RunOptions): Promise<number> 
   await checkWritable(sim, workload);
   await checkAsyncWritable(sim, asyncWorkload);
   await checkTxns(sim, txnWorkload);
+  await strict.check();
   if (sim.builtInPm !== undefined)
     sim.counted('operator requests acknowledged', sim.builtInPm.checkDecisions());
   if (queues !== undefined) {
@@ -241,11 +251,25 @@ function hasKeyCountClients(sim: SimCluster): boolean {
   return !sim.scenario.workload.flushes && sim.rng(9).below(3) === 0;
 }
 
-function newAsyncWorkload(sim: SimCluster): AsyncWorkload {
-  const settings = sim.scenario.asyncTable ?? { slots: 0, replicas: 1, keys: 1, flushes: false };
-  return new AsyncWorkload(settings, sim.rng(6), (values, outcome) =>
+/** Adds the clients of the async table, if there is one. */
+function newAsyncWorkload(sim: SimCluster, startUs: number, shouldContinue: () => boolean): AsyncWorkload {
+  const { scenario, scheduler } = sim;
+  const table = scenario.asyncTable ?? { slots: 0, replicas: 1, keys: 1, flushes: false, clients: [] };
+  const asyncWorkload = new AsyncWorkload(table, sim.rng(6), (values, outcome) =>
     sim.invariants.lostWrites.settled(values, outcome),
   );
+  const next = (): NextAction => {
+    if (!shouldContinue()) return undefined;
+    const atUs =
+      nextSendTimeUs(scenario.bursts, scheduler.nowUs - startUs, asyncWorkload.commandCount) ??
+      scenario.runDurationUs;
+    return startUs + atUs > scheduler.nowUs ? { againAtUs: startUs + atUs } : asyncWorkload.next();
+  };
+  table.clients.forEach((settings, i) => {
+    const [number, machine] = [501 + i, 1 + ((i + 1) % scenario.machines)];
+    sim.clients.push(new SimClient(number, machine, sim, sim.rng(number), settings, next));
+  });
+  return asyncWorkload;
 }
 
 /**
