@@ -45,6 +45,16 @@ test('a stale read, a reordered pipeline and a lost update are rejected', () => 
   rejects([0, 0, 2, 'incr k', integer(1)], [1, 1, 3, 'incr k', integer(1)]);
 });
 
+test('a pipeline is ordered across keys, even if it only reads', () => {
+  rejects(
+    [0, 0, 8, 'set a 1', OK],
+    [0, 1, 9, 'set b 1', OK],
+    [1, 2, 3, 'get b', bulk('1')],
+    [1, 4, 5, 'get a', NULL],
+  );
+  rejects([0, 0, 9, 'set k a', OK], [1, 1, 3, 'get k', bulk('a')], [1, 2, 4, 'get k', NULL]);
+});
+
 test('an operation with an unknown outcome runs at most once', () => {
   assert.equal(check([0, 0, 1, 'incr k']), 2);
   rejects([0, 0, 1, 'incr k'], [1, 2, 3, 'get k', bulk('2')]);

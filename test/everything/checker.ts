@@ -13,7 +13,6 @@ import {
   keysOf,
   type Observation,
   type Operation,
-  onlyReads,
   usesAnyKey,
 } from './operations.js';
 
@@ -66,21 +65,23 @@ function addDistinct(states: Model[], state: Model): Model[] {
   return states;
 }
 
-/** A pipeline is ordered only within a slot, and its reads may be reordered (docs/reference/guarantees.md). */
+/** An operation with an unknown outcome may take effect at any later time. */
 function mustPrecede(first: Entry, second: Entry): boolean {
   if (first.result.kind !== 'done') return false;
-  if (first.end < second.start) return true;
-  const isRead = ({ operation }: Entry): boolean =>
-    operation.kind !== 'watch' && commandsOf(operation).every(onlyReads);
-  const isEarlier = first.caller === second.caller && first.start < second.start;
-  return isEarlier && overlap(first, second) && !(isRead(first) && isRead(second));
+  return first.end < second.start || (first.caller === second.caller && first.start < second.start);
 }
 
-/** Operations without a common key can be checked separately. */
+function arePipelined(one: Entry, other: Entry): boolean {
+  return one.caller === other.caller && one.start < other.end && other.start < one.end;
+}
+
+/** Operations that share neither a key nor a pipeline can be checked separately. */
 function independentGroups(entries: readonly Entry[]): Entry[][] {
   let groups: Entry[][] = [];
   for (const entry of entries) {
-    const joined = groups.filter((group) => group.some((other) => overlap(entry, other)));
+    const joined = groups.filter((group) =>
+      group.some((other) => overlap(entry, other) || arePipelined(entry, other)),
+    );
     groups = [...groups.filter((group) => !joined.includes(group)), [...joined.flat(), entry]];
   }
   return groups;

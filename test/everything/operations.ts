@@ -108,9 +108,9 @@ export function usesAnyKey(line: Line): boolean {
   return keysOf(line).length === 0 || (line[0]!.startsWith('sort') && line.some((arg) => arg.includes('*')));
 }
 
-/** Returns true if the command is atomic only within each slot, unless it is part of a transaction or script. */
-export function isSplitBySlot(line: Line): boolean {
-  return specOf(line)?.policy !== undefined && keysOf(line).length !== 1;
+/** Returns true for commands such as SCAN, which do not promise to see the table at one instant. */
+export function isScan(line: Line): boolean {
+  return specOf(line)?.policy?.response === 'special' && keysOf(line).length === 0;
 }
 
 export function commandsOf(operation: Operation): readonly Command[] {

@@ -12,9 +12,7 @@ import {
   command,
   commandsOf,
   isBlocking,
-  isSplitBySlot,
   keysOf,
-  type Line,
   type Observation,
   onlyReads,
 } from './operations.js';
@@ -23,7 +21,7 @@ import { DATABASES } from './rounds.js';
 import type { Target } from './target.js';
 
 /** The rejections that need no event to explain them. */
-const ALWAYS_ALLOWED = /^(TRYAGAIN the script accesses keys in multiple slots|NOPERM|EXECABORT)/;
+const ALWAYS_ALLOWED = /^(NOPERM|EXECABORT)/;
 
 export class Oracle {
   /** There are several states if the replies so far leave the order of some operations open. */
@@ -81,10 +79,6 @@ export class Oracle {
       )
         this.forget(table);
     }
-    if (result.kind === 'unknown' && operation.kind === 'command' && isSplitBySlot(operation.line)) {
-      if (operation.line[0]!.startsWith('flush')) this.forget(table);
-      return splitByKey(operation.line).map((line) => ({ ...observation, operation: command(table, line) }));
-    }
     const waiting = result.kind === 'rejected' ? [] : possibleEffectsOfWaiting(observation);
     if (result.kind !== 'done' || result.reply.kind !== 'null') return [observation, ...waiting];
     // EXEC may abort if a watched key only might have changed.
@@ -108,8 +102,4 @@ function possibleEffectsOfWaiting(observation: Observation): Observation[] {
     operation: command(table, ['xgroup', 'createconsumer', key, line[2]!, line[3]!]),
     result: { kind: 'unknown', error: 'the command may have waited' },
   }));
-}
-
-function splitByKey(line: Line): Line[] {
-  return keysOf(line).map((key, at) => [line[0]!, key, ...(line[0] === 'mset' ? [line[2 + 2 * at]!] : [])]);
 }

@@ -11,7 +11,7 @@ import {
   type Call,
   type Command,
   command,
-  isSplitBySlot,
+  isScan,
   keysOf,
   type Line,
   type Operation,
@@ -36,7 +36,7 @@ export interface RoundContext {
 
 interface Context extends RoundContext {
   readonly hotKeys: readonly string[];
-  /** With a single client, commands need not be atomic. */
+  /** With a single client, scans and searches have predictable results. */
   readonly isAlone: boolean;
 }
 
@@ -146,7 +146,7 @@ export class RoundGenerator {
     if (isAlone && indexes.length > 0 && oneIn(random, 3))
       return command(table, pick(random, queriesOf(pick(random, indexes), random.u32())));
     const call = this.call(context, table, true);
-    const needsMulti = !isAlone && call.kind === 'command' && isSplitBySlot(call.line);
+    const needsMulti = !isAlone && call.kind === 'command' && isScan(call.line);
     return needsMulti ? { kind: 'multi', table, calls: [call] } : call;
   }
 
