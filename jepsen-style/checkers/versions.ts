@@ -88,10 +88,12 @@ export class Versions {
   }
 
   /** Returns an operation's writes and reads, including the reads that its appends and copies imply. */
-  stepsOf({ accesses }: Transaction): Step[] {
+  stepsOf({ accesses, end }: Transaction): Step[] {
     const steps: Step[] = [];
     for (const access of accesses) {
       const seen = this.seen.get(access);
+      // Without a reply or a read of the copy, its source may have been missing.
+      if (access.kind === 'copy' && seen === undefined && end === Infinity) continue;
       if (seen !== undefined && access.kind !== 'flush')
         steps.push({ kind: 'read', key: access.kind === 'copy' ? access.from : access.key, version: seen });
       for (const version of this.written.get(access) ?? []) {

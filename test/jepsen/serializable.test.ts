@@ -104,5 +104,6 @@ test('a copy holds what its source held at that instant', () => {
   accepts('A 1 2 x+1', 'A 3 6 y<x', 'B 4 5 x+2', 'C 7 8 x=1,2 y=1');
   rejects(CYCLE, 'A 1 2 x+1', 'B 3 4 x+2', 'A 5 6 y<x', 'C 7 8 x=1,2 y=1');
   rejects(CYCLE, 'A 1 2 x:1', 'A 3 9 y<x x-', 'B 4 5 x=1 y=1');
+  accepts('A 1 ? y<x z:1', 'B 2 3 z=1 y=');
   rejects(/never sent/, 'A 1 2 y<x', 'B 3 4 y=7');
 });

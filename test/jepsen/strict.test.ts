@@ -15,6 +15,8 @@ import { type Fault, FaultyStore } from './faulty-store.js';
 interface Settings {
   readonly clients: number;
   readonly calls: number;
+  /** One in this many calls is rejected, one is lost, and one is executed late. */
+  readonly errorEvery?: number;
   readonly fault?: Fault;
   /** The server sometimes swaps two plain commands of a pipeline. */
   readonly reorders?: boolean;
@@ -64,7 +66,7 @@ class Client {
     const isPlain = (at: number): boolean => this.unexecuted[at]?.call.commands.length === 1;
     const isSwapped = settings.reorders && isPlain(0) && isPlain(1) && random.below(4) === 0;
     const { call, transaction } = this.unexecuted.splice(isSwapped ? 1 : 0, 1)[0]!;
-    const roll = call.description.match(/watch/i) ? -1 : random.below(60);
+    const roll = call.description.match(/watch/i) ? -1 : random.below(settings.errorEvery ?? 60);
     if (roll === 0) this.unanswered.push({ ...transaction, isRejected: true });
     else if (roll === 1 || roll === 2) {
       history.push(transaction);
@@ -113,8 +115,10 @@ class Run {
 }
 
 test('the histories of a correct server are accepted', () => {
-  for (let seed = 1; seed <= 150; seed++)
-    assert.equal(new Run(seed, { clients: 1 + (seed % 6), calls: 400 }).check(), undefined, `seed ${seed}`);
+  for (let seed = 1; seed <= 150; seed++) {
+    const settings = { clients: 1 + (seed % 6), calls: 300, errorEvery: 5 + (seed % 5) ** 3 };
+    assert.equal(new Run(seed, settings).check(), undefined, `seed ${seed}`);
+  }
 });
 
 test('a long history of many clients is accepted', () => {
