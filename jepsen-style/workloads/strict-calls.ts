@@ -103,13 +103,15 @@ export class StrictCalls {
   nextPipeline(): Call[] {
     const depthMax = this.pick(DEPTHS_MAX);
     const depth = 1 + this.random.below(depthMax);
-    // Servers optimize pipelines that only read, only write, or have only plain commands.
-    const style = this.pick(['reads', 'writes', 'commands', 'mixed', 'mixed', 'mixed']);
+    // Servers optimize pipelines that only read, only write, or have only plain or single-key commands.
+    const style = this.pick(['reads', 'writes', 'commands', 'commands', 'mixed', 'mixed', 'mixed']);
+    const keysMax = this.pick([1, Infinity]);
+    const fitsStyle = (step: Step): boolean =>
+      step.keys.length <= keysMax && (style === 'commands' || isRead(step) === (style === 'reads'));
     const calls: Call[] = [];
     while (calls.length < depth) {
       if (style === 'mixed') calls.push(...this.anyCalls(depth - calls.length));
-      else if (style === 'commands') calls.push(command(this.step()));
-      else calls.push(command(this.step((step) => isRead(step) === (style === 'reads'))));
+      else calls.push(command(this.step(fitsStyle)));
     }
     return calls;
   }
