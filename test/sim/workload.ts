@@ -279,7 +279,8 @@ export class Workload {
 
   private setPair(session: string): Command {
     const [a, b] = this.pair();
-    const value = this.value(session);
+    // The prefix hides the value from the ledger, because each of two slots may log it.
+    const value = `pair-${this.value(session)}`;
     const recorded = this.begin(a, { kind: 'set', value }, session);
     return this.command(['MSET', a, value, b, value], (outcome) => this.settle(a, recorded, outcome));
   }
