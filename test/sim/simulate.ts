@@ -129,10 +129,13 @@ function applyOptions(scenario: Scenario, options: RunOptions): Scenario {
   };
 }
 
-function mostlyStrict({ strict }: Scenario): Partial<Scenario> {
+function mostlyStrict({ strict, node }: Scenario): Partial<Scenario> {
+  // A small limit would reject most of each pipeline. Ordinary runs cover that.
+  const slot = { ...node.slot, outstandingRequestsMax: 1000 };
   const volleys = STRICT_VOLLEYS_FACTOR * strict!.volleys;
   return {
     slots: 4,
+    node: { ...node, slot },
     strict: { ...strict!, volleys },
     asyncTable: undefined,
     queues: undefined,
