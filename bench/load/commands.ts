@@ -14,23 +14,34 @@ const PLACEHOLDER = '0'.repeat(DIGITS);
 const MEMBERS = 100;
 const VALUE = Symbol('value');
 
-type Argument = string | typeof VALUE;
+/** The number of keys in an MSET or MGET. */
+export const MULTI_KEY_COUNT = 10;
 
-/** `#` stands for the key's number and `@` for a member's number. */
-const COMMANDS: Readonly<Record<string, readonly Argument[]>> = {
-  set: ['SET', 'key:#', VALUE],
-  get: ['GET', 'key:#'],
-  incr: ['INCR', 'counter:#'],
-  hset: ['HSET', 'hash:#', 'field:@', VALUE],
-  sadd: ['SADD', 'set:#', 'member:@'],
-  zadd: ['ZADD', 'zset:#', '@', 'member:@'],
-  lpush: ['LPUSH', 'list:#', VALUE],
-  eval: ['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'counter:#'],
+type Command = readonly (string | typeof VALUE)[];
+
+const SET: Command = ['SET', 'key:#', VALUE];
+const TRANSFER = "redis.call('DECR', KEYS[1]) return redis.call('INCR', KEYS[2])";
+const forEachKey = (...words: Command): Command => new Array<Command>(MULTI_KEY_COUNT).fill(words).flat();
+
+/** The commands that count as one operation. Each `#` stands for a key's number, and `@` for a member's. */
+const OPERATIONS: Readonly<Record<string, readonly Command[]>> = {
+  set: [SET],
+  get: [['GET', 'key:#']],
+  incr: [['INCR', 'counter:#']],
+  hset: [['HSET', 'hash:#', 'field:@', VALUE]],
+  sadd: [['SADD', 'set:#', 'member:@']],
+  zadd: [['ZADD', 'zset:#', '@', 'member:@']],
+  lpush: [['LPUSH', 'list:#', VALUE]],
+  eval: [['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'counter:#']],
+  mset: [['MSET', ...forEachKey('key:#', VALUE)]],
+  mget: [['MGET', ...forEachKey('key:#')]],
+  multi: [['MULTI'], SET, SET, SET, ['EXEC']],
+  transfer: [['EVAL', TRANSFER, '2', 'counter:#', 'counter:#']],
 };
 
 interface Template {
   readonly bytes: Buffer;
-  readonly keyAt: number;
+  readonly keysAt: readonly number[];
   readonly membersAt: readonly number[];
   readonly replies: number;
   /** The numbers of the keys that this target serves. */
@@ -51,14 +62,20 @@ export function parseMix(mix: string): readonly (readonly [command: string, shar
       ['get', reads! / 100],
       ['set', writes / 100],
     ];
-  if (COMMANDS[mix] === undefined)
-    throw new Error(`mix: ${JSON.stringify(mix)} is not one of ${Object.keys(COMMANDS).join(', ')}, 90/10`);
+  if (OPERATIONS[mix] === undefined)
+    throw new Error(`mix: ${JSON.stringify(mix)} is not one of ${Object.keys(OPERATIONS).join(', ')}, 90/10`);
   return [[mix, 1]];
+}
+
+export function isSingleCommand(mix: string): boolean {
+  return OPERATIONS[mix]?.length === 1;
 }
 
 /** Returns the command for `redis-benchmark`, which replaces `__rand_int__` with a random number. */
 export function redisBenchmarkArgs(command: string, value: string): readonly string[] {
-  return COMMANDS[command]!.map((word) => (word === VALUE ? value : word.replace(/[#@]/g, '__rand_int__')));
+  return OPERATIONS[command]![0]!.map((word) =>
+    word === VALUE ? value : word.replace(/[#@]/g, '__rand_int__'),
+  );
 }
 
 /** Creates batches of commands for one target. */
@@ -84,7 +101,7 @@ export class Commands {
     let at = 0;
     let replies = 0;
     for (const template of chosen) {
-      at = fill(buffer, at, template, template.keys[Math.floor(Math.random() * template.keys.length)]!);
+      at = fill(buffer, at, template, randomKey);
       replies += template.replies;
     }
     return { size, bytes: buffer, replies };
@@ -96,7 +113,7 @@ export class Commands {
     const count = Math.min(size, template.keys.length - this.next);
     const buffer = Buffer.allocUnsafe(count * template.bytes.length);
     let at = 0;
-    for (let i = 0; i < count; i++) at = fill(buffer, at, template, template.keys[this.next++]!);
+    for (let i = 0; i < count; i++) at = fill(buffer, at, template, (keys) => keys[this.next++]!);
     return { size: count, bytes: buffer, replies: count * template.replies };
   }
 
@@ -111,18 +128,21 @@ export class Commands {
 }
 
 function createTemplate(name: string, plan: LoadPlan, target: Target): Template {
-  const words = COMMANDS[name]!.map((word) => (word === VALUE ? 'x'.repeat(plan.valueBytes) : word));
-  const marked = words.map((word) => word.replace(/[#@]/g, (mark) => mark.repeat(DIGITS)));
+  const commands = OPERATIONS[name]!.map((words) =>
+    words.map((word) =>
+      word === VALUE ? 'x'.repeat(plan.valueBytes) : word.replace(/[#@]/g, (mark) => mark.repeat(DIGITS)),
+    ),
+  );
   // Reads need no WAIT.
-  const needsWait = plan.wait && name !== 'get';
-  const text = encodeCommand(marked) + (needsWait ? encodeCommand(['WAIT', '1', '0']) : '');
-  const membersAt = [...text.matchAll(/@+/g)].map(({ index }) => index);
-  const prefix = words.find((word) => word.includes('#'))!.replace('#', '');
+  if (plan.wait && name !== 'get' && name !== 'mget') commands.push(['WAIT', '1', '0']);
+  const text = commands.map((words) => encodeCommand(words)).join('');
+  const offsetsOf = (marks: RegExp): number[] => [...text.matchAll(marks)].map(({ index }) => index);
+  const prefix = /(\w+:)#/.exec(text)![1]!;
   return {
     bytes: Buffer.from(text.replace(/#+|@+/g, PLACEHOLDER), 'latin1'),
-    keyAt: text.indexOf('#'),
-    membersAt,
-    replies: needsWait ? 2 : 1,
+    keysAt: offsetsOf(/#+/g),
+    membersAt: offsetsOf(/@+/g),
+    replies: commands.length,
     keys: selectKeys(prefix, plan.keys, target),
   };
 }
@@ -136,9 +156,13 @@ function selectKeys(prefix: string, count: number, { hashes }: Target): Int32Arr
   });
 }
 
-function fill(buffer: Buffer, at: number, template: Template, key: number): number {
+function randomKey(keys: Int32Array): number {
+  return keys[Math.floor(Math.random() * keys.length)]!;
+}
+
+function fill(buffer: Buffer, at: number, template: Template, chooseKey: typeof randomKey): number {
   buffer.set(template.bytes, at);
-  writeDigits(buffer, at + template.keyAt, key);
+  for (const keyAt of template.keysAt) writeDigits(buffer, at + keyAt, chooseKey(template.keys));
   if (template.membersAt.length > 0) {
     const member = Math.floor(Math.random() * MEMBERS);
     for (const memberAt of template.membersAt) writeDigits(buffer, at + memberAt, member);

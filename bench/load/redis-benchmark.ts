@@ -1,7 +1,7 @@
 /** Runs `redis-benchmark`, either for a fixed number of SETs or GETs or for a `LoadPlan`. */
 import { execFile } from 'node:child_process';
 import { cpuMs } from '../../testkit/programs.js';
-import { parseMix, redisBenchmarkArgs } from './commands.js';
+import { isSingleCommand, parseMix, redisBenchmarkArgs } from './commands.js';
 import type { LoadPlan, LoadResult } from './plan.js';
 
 export interface Load {
@@ -49,7 +49,7 @@ export async function measureLoad(load: Load, port: number | string): Promise<Lo
 /** `redis-benchmark` supports only a closed loop of one command against one address, without WAIT. */
 export function canServe(plan: LoadPlan): boolean {
   const isPlain = !plan.wait && plan.rate === undefined && plan.setupCommands === undefined;
-  return isPlain && plan.targets.length === 1 && parseMix(plan.mix).length === 1;
+  return isPlain && plan.targets.length === 1 && isSingleCommand(plan.mix);
 }
 
 /**

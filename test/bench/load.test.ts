@@ -93,6 +93,16 @@ test('each mix generates its command, with keys in range', () => {
   assert.equal(set[2], 'x'.repeat(64));
 });
 
+test('an operation can have several commands and keys, and each key is chosen separately', () => {
+  const batch = new Commands({ ...PLAN, mix: 'multi', keys: 100_000 }, TARGET).batch(2);
+  const names = parsed(batch.bytes).map(([name]) => name);
+  assert.equal(names.join(' '), 'MULTI SET SET SET EXEC MULTI SET SET SET EXEC');
+  assert.deepEqual([batch.size, batch.replies], [2, 10]);
+  const [, ...keys] = parsed(new Commands({ ...PLAN, mix: 'mget' }, TARGET).batch(1).bytes)[0]!;
+  assert.equal(keys.length, 10);
+  assert.ok(new Set(keys).size > 1, keys.join());
+});
+
 test('each SET is followed by a WAIT in the same batch', () => {
   const batch = new Commands({ ...PLAN, wait: true }, TARGET).batch(2);
   const names = parsed(batch.bytes).map(([name]) => name);
