@@ -9,13 +9,14 @@ import { EXIT, Report, type Verdict } from '../report.js';
 import { startTable } from '../results.js';
 import { bulk } from './bulk.js';
 import { commands } from './commands.js';
+import { oneServer } from './one-server.js';
 import { patterns } from './patterns.js';
 import type { Case, Suite } from './suite.js';
 import { transactions } from './transactions.js';
 
 type Options = Readonly<Record<string, string | number | boolean>>;
 
-const SUITES = { commands, bulk, patterns, transactions };
+const SUITES = { commands, bulk, patterns, transactions, 'one-server': oneServer };
 export type SuiteName = keyof typeof SUITES;
 export const ALL_SUITES = Object.keys(SUITES) as readonly SuiteName[];
 

@@ -1,12 +1,11 @@
 /** The `transactions` suite: transactions and scripts compared with plain commands, and BullMQ on both servers. */
-import { Queue, Worker } from 'bullmq';
 import { HOME_NODES, TalusCluster } from '../../testkit/talus-cluster.js';
 import { startRedis } from '../servers/standalone-redis.js';
-import { type Case, type Suite, times } from './suite.js';
-import { measureThroughput, summarize, THROUGHPUT_COLUMNS, type ThroughputCase } from './throughput.js';
+import { JOB_CONCURRENCY, runJobs } from './bullmq.js';
+import type { Case, Suite } from './suite.js';
+import { measureThroughput, THROUGHPUT_COLUMNS, type ThroughputCase } from './throughput.js';
 import { transactionCases } from './transaction-cases.js';
 
-const JOB_CONCURRENCY = 20;
 /** BullMQ's default prefix, and the same as a hash tag, which puts the entire queue into one slot. */
 const PREFIXES = ['bull', '{bull}'] as const;
 const BULLMQ: Case = { name: 'BullMQ' };
@@ -35,60 +34,26 @@ export const transactions: Suite<
       options,
     );
     if (!cases.includes(BULLMQ)) return;
-    const redis = await runJobs(manage(await startRedis()).port, options.jobs, PREFIXES[0]);
+    const redis = await runJobs([manage(await startRedis()).port], options.jobs, PREFIXES[0]);
     for (const prefix of PREFIXES) {
-      const talus = await runJobs(cluster.port, options.jobs, prefix);
-      report.check(`BullMQ with prefix ${prefix}: no errors`, talus.errors + redis.errors === 0);
+      const talus = await runJobs([cluster.port], options.jobs, prefix);
+      report.check(
+        `BullMQ with prefix ${prefix}: no errors`,
+        talus.errors.length + redis.errors.length === 0,
+      );
       for (const phase of ['added', 'processed'] as const) {
         const [{ perSecond, p50Ms, p99Ms }, baseline] = [talus[phase], redis[phase].perSecond];
         const ratio = `${(perSecond / baseline).toFixed(2)}x Redis (${baseline.toFixed(0)})`;
         const name = `BullMQ with prefix ${prefix}, jobs ${phase}`;
-        yield [name, perSecond.toFixed(0), ratio, p50Ms.toFixed(1), p99Ms.toFixed(1), talus.errors || 'none'];
+        yield [
+          name,
+          perSecond.toFixed(0),
+          ratio,
+          p50Ms.toFixed(1),
+          p99Ms.toFixed(1),
+          talus.errors.length || 'none',
+        ];
       }
     }
   },
 };
-
-/** Adds all jobs and then processes them. The latency of processing is the time between completions. */
-async function runJobs(port: number, jobs: number, prefix: string) {
-  const options = { connection: { host: '127.0.0.1', port, maxRetriesPerRequest: null }, prefix };
-  let errors = 0;
-  const queue = new Queue('letters', options).on('error', () => errors++);
-  // The first job loads the scripts.
-  await queue.add('first', {});
-  let left = jobs;
-  const added = await timeLoops(JOB_CONCURRENCY, async (lap) => {
-    for (; left-- > 0; lap()) await queue.add('send', { left });
-  });
-  const processed = await timeLoops(1, (lap) => {
-    let pending = jobs + 1;
-    const worker = new Worker('letters', async () => {}, { ...options, concurrency: JOB_CONCURRENCY });
-    return new Promise((resolve) => {
-      worker.on('error', () => errors++);
-      worker.on('completed', () => {
-        lap();
-        if (--pending > 0) return;
-        // Disconnecting interrupts the worker's commands.
-        worker.removeAllListeners('error').on('error', () => {});
-        void worker.disconnect().then(resolve);
-      });
-    });
-  });
-  await queue.disconnect();
-  return { added, processed, errors };
-}
-
-/** Runs `count` loops concurrently. Each loop calls `lap` after every operation. */
-async function timeLoops(count: number, loop: (lap: () => void) => Promise<void>) {
-  const latencies: number[] = [];
-  const startMs = performance.now();
-  const start = (): Promise<void> => {
-    let lastMs = performance.now();
-    return loop(() => {
-      latencies.push(performance.now() - lastMs);
-      lastMs = performance.now();
-    });
-  };
-  await Promise.all(times(count, start));
-  return summarize(latencies, (performance.now() - startMs) / 1000);
-}

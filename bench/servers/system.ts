@@ -6,10 +6,10 @@ import type { Target } from '../load/plan.js';
 
 /**
  * Which nodes the clients connect to. `one` is node 1, which is normally the leader. `other` is node 2, which
- * then forwards every command. `all` spreads clients over all nodes. `cluster` sends each key to its leader,
- * as a cluster client does.
+ * then forwards every command. `leader` is the node that leads the most slots. `all` spreads clients over all
+ * nodes. `cluster` sends each key to its leader, as a cluster client does.
  */
-export const VIAS = ['one', 'other', 'all', 'cluster'] as const;
+export const VIAS = ['one', 'other', 'leader', 'all', 'cluster'] as const;
 export type Via = (typeof VIAS)[number];
 
 export interface System {

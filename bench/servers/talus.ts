@@ -7,14 +7,17 @@ import { TALUS } from '../../testkit/admin.js';
 import { run } from '../../testkit/child.js';
 import { leadersBySlot, settledLeaders } from '../../testkit/leaders.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
+import { type ClusterOptions, HOME_NODES, TalusCluster } from '../../testkit/talus-cluster.js';
 import type { Target } from '../load/plan.js';
 import { type Servers, type System, Unavailable, type Via } from './system.js';
 
 export interface TalusOptions extends ClusterOptions {
   readonly slots: number;
-  /** With `one`, node 1 leads all of its slots. With `spread`, leaders are balanced across the nodes. */
-  readonly leaders: 'one' | 'spread';
+  /**
+   * With `one`, node 1 leads all of its slots. With `home`, PM chooses the node that leads them all. With
+   * `spread`, leaders are balanced across the nodes.
+   */
+  readonly leaders: 'one' | 'home' | 'spread';
 }
 
 const ASYNC_TABLE = 'bench-async';
@@ -56,7 +59,8 @@ export class TalusServers implements Servers {
   private async start(): Promise<void> {
     const { slots, leaders, args = [], ...rest } = this.options;
     const words = ['--slots', `${slots}`, ...(leaders === 'one' ? ['--leader', 'node-1'] : []), ...args];
-    this.started = await TalusCluster.prepare({ ...rest, args: words });
+    const environment = { ...(leaders === 'home' && HOME_NODES), ...rest.environment };
+    this.started = await TalusCluster.prepare({ ...rest, args: words, environment });
     await this.launch(this.started);
     await this.waitForLeaders();
   }
@@ -73,9 +77,11 @@ export class TalusServers implements Servers {
       return;
     }
     const hasLeaders = async (): Promise<boolean> =>
-      (await this.cluster.metric(1, 'talus_slots_led')) === slots;
+      leaders === 'one'
+        ? (await this.cluster.metric(1, 'talus_slots_led')) === slots
+        : (await this.cluster.metrics('talus_slots_led')).includes(slots);
     if (!(await waitUntil(hasLeaders, LEADERS_MS_MAX, 200)))
-      throw new Error(`node-1 does not lead all ${slots} slots after ${LEADERS_MS_MAX} ms`);
+      throw new Error(`the leaders of the ${slots} slots are still apart after ${LEADERS_MS_MAX} ms`);
   }
 
   private async targets(via: Via): Promise<readonly Target[]> {
@@ -83,6 +89,10 @@ export class TalusServers implements Servers {
     if (via === 'one') return addresses.slice(0, 1);
     if (via === 'other') return addresses.slice(1, 2);
     if (via === 'all') return addresses;
+    if (via === 'leader') {
+      const led = await this.cluster.metrics('talus_slots_led');
+      return [addresses[led.indexOf(Math.max(...led))]!];
+    }
     const leaders = await leadersBySlot(addresses[0]!, this.options.slots);
     return addresses
       .map(({ host, port }, at) => ({

@@ -101,12 +101,12 @@ export async function warmUp(load: LoadSpec, systems: readonly System[]): Promis
 }
 
 /** Writes every key once, so that reads find a value. */
-export async function fill(system: System, keys: number, valueBytes: number): Promise<void> {
+export async function fill(system: System, keys: number, valueBytes: number): Promise<LoadResult> {
   const load = { mix: 'fill', keys, valueBytes, pipeline: FILL_PIPELINE, connections: FILL_CONNECTIONS };
   const targets = (await system.targets('one')).slice(0, 1);
   const { protocol, setupCommands } = system;
   const seconds = { warmSeconds: 0, seconds: FILL_SECONDS_MAX };
-  await runLoad({
+  return runLoad({
     ...load,
     ...seconds,
     protocol,

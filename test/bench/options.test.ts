@@ -23,7 +23,7 @@ test('invalid options are rejected with the expected values', () => {
   rejects(['--peers', 'redis'], /--baselines: "redis" is not valid, expected redis-wait, redis-async/);
   rejects(['--conns', '50,many'], /--conns: "many" is not valid, expected an integer from 1 to 10000/);
   rejects(['--mix', '90/20'], /mix: "90\/20" is not one of set, get/);
-  rejects(['--via', 'two'], /--via: "two" is not valid, expected one, other, all, cluster/);
+  rejects(['--via', 'two'], /--via: "two" is not valid, expected one, other, leader, all, cluster/);
   rejects(['--rate', '0'], /--rate: "0" is not valid, expected an integer from 1/);
   rejects(['--round', '1'], /--round/);
   rejects(['--nodes', '6', '--leaders', 'one'], /--leaders: with 6 nodes, no node can lead all slots/);
