@@ -35,6 +35,10 @@ export function u32(value: number): Buffer {
   return out;
 }
 
+export function varintBytes(value: number): number {
+  return value <= 0xffffffff ? varint32Bytes(value) : 4 + varint32Bytes(value / 2 ** 28);
+}
+
 export function varint32Bytes(value: number): number {
   return Math.ceil((32 - Math.clz32(value | 1)) / 7);
 }

@@ -7,9 +7,9 @@ import { test } from 'node:test';
 import { Outbox } from '../../src/node/peers/outbox.js';
 import type { Message } from '../../src/raft/message.js';
 import { createRaftCodec } from '../../src/rpc/codec/raft-codec.js';
-import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
+import { ENTRIES_CODEC } from '../../src/storage/binlog/entry-codec.js';
 
-const codec = createRaftCodec({ encodeEntries, decodeEntries });
+const codec = createRaftCodec(ENTRIES_CODEC);
 
 function createOutbox(): { outbox: Outbox; batches: string[] } {
   const batches: string[] = [];

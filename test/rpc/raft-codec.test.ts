@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
+import { EntryAllocator } from '../../src/raft/entry-allocator.js';
 import type { Entry, Message } from '../../src/raft/message.js';
 import { createRaftCodec, type GroupMessage } from '../../src/rpc/codec/raft-codec.js';
-import { decodeEntries, encodeEntries } from '../../src/storage/binlog/entry-codec.js';
+import { ENTRIES_CODEC } from '../../src/storage/binlog/entry-codec.js';
 import { FormatError } from '../../src/util/bytes.js';
 
-const codec = createRaftCodec({ encodeEntries, decodeEntries });
+const codec = createRaftCodec(ENTRIES_CODEC);
 
 const number = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const member = fc.oneof(
@@ -187,27 +188,25 @@ function append(list: readonly Entry[], to = 2): GroupMessage {
   return { groupId: 1, message };
 }
 
-test('entries that are sent to several followers are encoded once', () => {
-  let encodings = 0;
-  const counting = createRaftCodec({
-    decodeEntries,
-    encodeEntries: (list) => {
-      encodings++;
-      return encodeEntries(list);
-    },
-  });
-  const log = run(5, 10, 100);
-  for (const to of [2, 3, 4]) counting.encodeFrames([append(log.slice(), to)]);
-  assert.equal(encodings, 1);
-  const [decoded] = counting.decodeFrames(counting.encodeFrames([append(log.slice(0, 9))]));
-  assert.equal(encodings, 2, 'a different span of entries is encoded again');
-  assert.equal(decoded!.message.kind === 'append' && decoded!.message.entries.length, 9);
-  counting.clearRunCache();
-  counting.encodeFrames([append(log.slice(0, 9))]);
-  assert.equal(encodings, 3, 'the cache was cleared');
+test('the length of a run is exact for indexes, terms and data of any size', async () => {
+  const safeInteger = fc
+    .integer({ min: 0, max: 52 })
+    .chain((bits) => fc.constantFrom(2 ** bits, 2 ** (bits + 1) - 1));
+  await fc.assert(
+    fc.property(safeInteger, safeInteger, fc.constantFrom(0, 127, 128, 16_384), (index, term, bytes) => {
+      const entry = {
+        index: Math.min(index, 2 ** 52),
+        term,
+        kind: 'command',
+        data: Buffer.alloc(bytes),
+      } as const;
+      const frames = [append([entry]), append([])];
+      assert.deepEqual(codec.decodeFrames(codec.encodeFrames(frames)), frames);
+    }),
+  );
 });
 
-test('small entries decoded from a large message do not retain that message', () => {
+test('small entries that Raft keeps from a large message do not retain that message', () => {
   const bytes = codec.encodeFrames([
     append(run(1, 1, 100)),
     append(run(1, 1, 1_000_000)),
@@ -215,7 +214,7 @@ test('small entries decoded from a large message do not retain that message', ()
   ]);
   const sizes = codec.decodeFrames(bytes).map(({ message: decoded }) => {
     assert.ok(decoded.kind === 'append');
-    return decoded.entries[0]!.data.buffer.byteLength;
+    return new EntryAllocator().copy(decoded.entries[0]!.data).buffer.byteLength;
   });
   assert.ok(sizes[0]! <= 8192 && sizes[2]! <= 8192, 'copied');
   assert.ok(sizes[1]! >= 1_000_000, 'entries that fill their message are not copied');

@@ -10,7 +10,7 @@ import { seededRandom } from '../../src/runtime/random.js';
 import { type CommandEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
 import { encodeDescriptor, toMemberId } from '../../src/slot/model/replica-descriptor.js';
 import type { BinlogEntry, BinlogRecord } from '../../src/storage/binlog/binlog.js';
-import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
+import { ENTRIES_CODEC } from '../../src/storage/binlog/entry-codec.js';
 import { openBinlog } from '../../src/storage/binlog/recovery.js';
 import { DurableImage } from './checks/durable-image.js';
 import { checkHistory } from './checks/history-checker.js';
@@ -265,7 +265,7 @@ test('detects a read index below the commit index at the time of the request', (
 
 function oracles(): { readonly oracles: Invariants; readonly violations: string[] } {
   const { violations, createReporter: own } = createReporter();
-  const codec = createRaftCodec({ encodeEntries, decodeEntries });
+  const codec = createRaftCodec(ENTRIES_CODEC);
   const settings = {} as NodeSettings['slot'];
   const trueTime = { nowMs: () => 0, offMsMax: 0, driftMs: () => 0, messageMsMax: 0, suspendedMs: () => 0 };
   const parts = { codec, reporter: own, settings, disks: () => [], trueTime, hasSuspends: false };
@@ -282,7 +282,7 @@ test('detects two leaders in one term', () => {
 
 test('detects two votes in one term, and each vote that is not on disk', () => {
   const { oracles: watch, violations } = oracles();
-  const codec = createRaftCodec({ encodeEntries, decodeEntries });
+  const codec = createRaftCodec(ENTRIES_CODEC);
   for (const to of [2, 3]) {
     const message = { kind: 'voteReply', from: 1, to, term: 4, granted: true } as const;
     watch.sent('control', codec.encodeFrames([{ groupId: 1, message }]));

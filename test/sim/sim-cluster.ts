@@ -18,7 +18,7 @@ import type { Log } from '../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { RequestBody } from '../../src/slot/model/request-body.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
-import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
+import { ENTRIES_CODEC } from '../../src/storage/binlog/entry-codec.js';
 import { invariant } from '../../src/util/assert.js';
 import { ASYNC_TABLE } from './async-workload.js';
 import { BuiltInPlacement } from './built-in-placement.js';
@@ -85,7 +85,7 @@ export class SimCluster {
     this.scenario = scenario;
     this.scheduler = options.turnEach ? new Scheduler(this.rng(1), undefined) : new Scheduler(this.rng(1));
     this.endRng = this.rng(2);
-    const codec = createRaftCodec({ encodeEntries, decodeEntries });
+    const codec = createRaftCodec(ENTRIES_CODEC);
     this.invariants = new Invariants({
       codec,
       reporter: {

@@ -74,7 +74,6 @@ export class Outbox {
       for (const stream of STREAMS) this.sendBatch(stream, batches);
     }
     this.waiting.length = 0;
-    this.codec.clearRunCache();
   }
 
   private sendBatch(stream: RaftStream, batches: PeerBatches): void {

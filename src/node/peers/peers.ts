@@ -2,7 +2,7 @@
 import { identifyMessage, type PeerMessageName } from '../../cluster/peer-messages.js';
 import { createRaftCodec } from '../../rpc/codec/raft-codec.js';
 import type { NodeId, PeerTransport, StreamKind } from '../../rpc/transport/transport.js';
-import { decodeEntries, encodeEntries } from '../../storage/binlog/record.js';
+import { ENTRIES_CODEC } from '../../storage/binlog/entry-codec.js';
 import type { Identity } from '../identity/data-directory.js';
 import type { NodeRuntime } from '../runtime.js';
 import { peerAddresses } from '../topology/members.js';
@@ -14,7 +14,7 @@ import { Outbox } from './outbox.js';
 export type MessageHandlers = Readonly<Record<PeerMessageName, (from: NodeId, message: Buffer) => void>>;
 
 export class Peers {
-  readonly raftCodec = createRaftCodec({ encodeEntries, decodeEntries });
+  readonly raftCodec = createRaftCodec(ENTRIES_CODEC);
   readonly outbox: Outbox = new Outbox(this, this.raftCodec);
   private transport: PeerTransport | undefined;
   private nodeId = 0;

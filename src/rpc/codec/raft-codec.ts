@@ -10,8 +10,7 @@
  *   run of entries. The run uses the binlog's encoding, and is empty if there are no entries.
  *
  * The codec for runs is injected, so that the disk and wire formats cannot diverge and this layer does not
- * depend on storage. A leader sends the same run to every follower, so encoded runs are cached until
- * `clearRunCache`, up to `RUN_CACHE_BYTES_MAX`.
+ * depend on storage.
  *
  * Malformed input throws only `FormatError`. Semantic validation, such as the order of terms and indexes, is
  * left to Raft.
@@ -19,7 +18,7 @@
 
 import { tagOf } from '../../cluster/peer-messages.js';
 import type { Entry, Message } from '../../raft/message.js';
-import { ByteReader, ByteWriter, copyIfSmallSlice, FormatError } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { bool, list, struct, varint } from '../../util/layout.js';
 
 export interface GroupMessage {
@@ -29,25 +28,20 @@ export interface GroupMessage {
 
 /** The binlog's encoding of a run of consecutive entries (`storage/binlog/entry-codec.ts`). */
 export interface EntriesCodec {
-  encodeEntries(entries: readonly Entry[]): Uint8Array;
+  /** Returns the number of bytes that `writeEntries` writes. */
+  encodedEntriesBytes(entries: readonly Entry[]): number;
+  writeEntries(out: ByteWriter, entries: readonly Entry[]): void;
   /** Decodes a run, and throws `FormatError` if it is malformed. The entries' data may alias `run`. */
   decodeEntries(run: Buffer): Entry[];
 }
 
 export interface RaftCodec {
   encodeFrames(frames: readonly GroupMessage[]): Buffer;
-  /**
-   * Clears the cache of encoded runs. Called once the pending messages to all followers have been encoded, so
-   * that no run is retained longer than needed.
-   */
-  clearRunCache(): void;
+  /** The entries alias `bytes`. Raft copies those that it keeps (`raft/entry-allocator.ts`). */
   decodeFrames(bytes: Buffer): GroupMessage[];
 }
 
 const CODEC_VERSION = tagOf('raft');
-
-/** Size of the cache of encoded runs. It is enough for what one iteration of the Raft scheduler sends. */
-const RUN_CACHE_BYTES_MAX = 2 * 1024 * 1024;
 
 /** The position in this list is the kind's wire code. Only append to it; never reorder or reuse codes. */
 const KINDS = [
@@ -82,15 +76,13 @@ const SNAPSHOT_METADATA = struct({
 });
 
 export function createRaftCodec(entriesCodec: EntriesCodec): RaftCodec {
-  const runs = new RunCache(entriesCodec);
   return {
     encodeFrames: (frames) => {
       const writer = new ByteWriter(estimateEncodedBytes(frames));
       writer.u8(CODEC_VERSION);
-      for (const { groupId, message } of frames) writeMessage(writer, groupId, message, runs);
+      for (const { groupId, message } of frames) writeMessage(writer, groupId, message, entriesCodec);
       return writer.finish();
     },
-    clearRunCache: () => runs.clear(),
     decodeFrames: (bytes) => {
       const reader = new ByteReader(bytes);
       const version = reader.u8();
@@ -102,7 +94,12 @@ export function createRaftCodec(entriesCodec: EntriesCodec): RaftCodec {
   };
 }
 
-function writeMessage(writer: ByteWriter, groupId: number, message: Message, runs: RunCache): void {
+function writeMessage(
+  writer: ByteWriter,
+  groupId: number,
+  message: Message,
+  entriesCodec: EntriesCodec,
+): void {
   const code = CODE_BY_KIND.get(message.kind)!;
   writer.varint(groupId).u8(code * 2 + (messageFlag(message) ? 1 : 0));
   writer.varint(message.from).varint(message.to).varint(message.term);
@@ -113,7 +110,7 @@ function writeMessage(writer: ByteWriter, groupId: number, message: Message, run
       return;
     case 'append':
       writer.varint(message.previousIndex).varint(message.previousTerm).varint(message.commit);
-      writer.bytes(runs.encode(message.entries));
+      writeRun(writer, message.entries, entriesCodec);
       return;
     case 'appendReply':
       writer.varint(message.index).varint(message.hintIndex).varint(message.hintTerm);
@@ -137,6 +134,11 @@ function writeMessage(writer: ByteWriter, groupId: number, message: Message, run
       return;
     default:
   }
+}
+
+function writeRun(writer: ByteWriter, entries: readonly Entry[], entriesCodec: EntriesCodec): void {
+  if (entries.length === 0) writer.varint(0);
+  else entriesCodec.writeEntries(writer.varint(entriesCodec.encodedEntriesBytes(entries)), entries);
 }
 
 function messageFlag(message: Message): boolean {
@@ -172,55 +174,51 @@ function readBody(
   reader: ByteReader,
   kind: Message['kind'],
   flag: boolean,
-  envelope: Pick<Message, 'from' | 'to' | 'term'>,
+  { from, to, term }: Pick<Message, 'from' | 'to' | 'term'>,
   entriesCodec: EntriesCodec,
 ): Message {
   switch (kind) {
     case 'preVote':
     case 'vote':
-      return { kind, ...envelope, lastIndex: reader.varint(), lastTerm: reader.varint(), transfer: flag };
+      return { kind, from, to, term, lastIndex: reader.varint(), lastTerm: reader.varint(), transfer: flag };
     case 'preVoteReply':
     case 'voteReply':
-      return { kind, ...envelope, granted: flag };
-    case 'append':
-      return { kind, ...envelope, ...readAppend(reader, entriesCodec) };
+      return { kind, from, to, term, granted: flag };
+    case 'append': {
+      const [previousIndex, previousTerm, commit] = [reader.varint(), reader.varint(), reader.varint()];
+      const run = reader.bytes();
+      const entries = run.length === 0 ? [] : entriesCodec.decodeEntries(run);
+      return { kind, from, to, term, previousIndex, previousTerm, commit, entries };
+    }
     case 'appendReply': {
       const index = reader.varint();
       const [hintIndex, hintTerm] = [reader.varint(), reader.varint()];
-      return { kind, ...envelope, index, rejected: flag, hintIndex, hintTerm };
+      return { kind, from, to, term, index, rejected: flag, hintIndex, hintTerm };
     }
     case 'heartbeat': {
       const [commit, readRound] = [reader.varint(), reader.varint()];
-      return { kind, ...envelope, commit, readRound, sentAtMs: readFloat(reader), quiesce: flag };
+      return { kind, from, to, term, commit, readRound, sentAtMs: readFloat(reader), quiesce: flag };
     }
     case 'heartbeatReply':
       return {
         kind,
-        ...envelope,
+        from,
+        to,
+        term,
         readRound: reader.varint(),
         sentAtMs: readFloat(reader),
         quiesced: flag,
       };
     case 'snapshot':
-      return { kind, ...envelope, metadata: SNAPSHOT_METADATA.read(reader) };
+      return { kind, from, to, term, metadata: SNAPSHOT_METADATA.read(reader) };
     case 'timeoutNow':
     case 'wake':
-      return { kind, ...envelope };
+      return { kind, from, to, term };
     case 'readIndex':
-      return { kind, ...envelope, context: reader.varint() };
+      return { kind, from, to, term, context: reader.varint() };
     case 'readIndexReply':
-      return { kind, ...envelope, context: reader.varint(), index: reader.varint(), rejected: flag };
+      return { kind, from, to, term, context: reader.varint(), index: reader.varint(), rejected: flag };
   }
-}
-
-function readAppend(reader: ByteReader, entriesCodec: EntriesCodec) {
-  const previousIndex = reader.varint();
-  const previousTerm = reader.varint();
-  const commit = reader.varint();
-  const run = reader.bytes();
-  // Entries alias their run and outlive the message, which carries the runs of many groups.
-  const entries = run.length === 0 ? [] : entriesCodec.decodeEntries(copyIfSmallSlice(run));
-  return { previousIndex, previousTerm, commit, entries };
 }
 
 const FLOAT_BYTES = Buffer.alloc(8);
@@ -246,56 +244,3 @@ function estimateEncodedBytes(frames: readonly GroupMessage[]): number {
   }
   return bytes;
 }
-
-interface CachedRun {
-  readonly count: number;
-  readonly last: Entry;
-  readonly bytes: Uint8Array;
-}
-
-/**
- * Caches encoded runs by the identity of their entries. Entries are immutable, and the log uses the same
- * objects in the messages to all followers, so two runs with the same first entry, last entry and count are
- * equal. A full cache is cleared entirely. Evicting runs one by one would be slow, because finding a `Map`'s
- * first key scans the holes left by deleted keys. A run larger than half of the limit is not cached.
- */
-class RunCache {
-  private readonly entriesCodec: EntriesCodec;
-  /**
-   * Replaced rather than cleared, because the backing tables of a long-lived map are in the old generation,
-   * and only a full garbage collection frees them.
-   */
-  private runs = new Map<Entry, CachedRun>();
-  private cachedBytes = 0;
-
-  constructor(entriesCodec: EntriesCodec) {
-    this.entriesCodec = entriesCodec;
-  }
-
-  encode(entries: readonly Entry[]): Uint8Array {
-    const first = entries[0];
-    if (first === undefined) return NO_BYTES;
-    const last = entries[entries.length - 1]!;
-    const cached = this.runs.get(first);
-    if (cached !== undefined && cached.last === last && cached.count === entries.length) return cached.bytes;
-    const bytes = this.entriesCodec.encodeEntries(entries);
-    this.store(first, { count: entries.length, last, bytes });
-    return bytes;
-  }
-
-  clear(): void {
-    if (this.cachedBytes === 0) return;
-    this.runs = new Map();
-    this.cachedBytes = 0;
-  }
-
-  private store(first: Entry, run: CachedRun): void {
-    if (run.bytes.length * 2 > RUN_CACHE_BYTES_MAX) return;
-    if (this.cachedBytes + run.bytes.length > RUN_CACHE_BYTES_MAX) this.clear();
-    // If this replaces a run of a different length, that run's bytes stay counted until the cache is cleared.
-    this.runs.set(first, run);
-    this.cachedBytes += run.bytes.length;
-  }
-}
-
-const NO_BYTES = Buffer.alloc(0);

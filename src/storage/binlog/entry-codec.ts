@@ -1,6 +1,6 @@
 /**
  * The binary encoding of a run of consecutive Raft log entries. The binlog and the peer protocol use the same
- * encoding, so entries are encoded only once.
+ * encoding.
  *
  * - A run is `varint first index | varint count (at least 1) | entries`.
  * - An entry is `varint term | u8 kind | varint length | data`.
@@ -8,7 +8,7 @@
  * Indexes are consecutive, so only the first one is stored. Framing, checksums and replica IDs are added by
  * `storage/binlog/record.ts`.
  */
-import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, FormatError, varintBytes } from '../../util/bytes.js';
 import type { BinlogEntry } from './binlog.js';
 
 /** Consecutive entries of one term. */
@@ -47,6 +47,14 @@ export function writeEntries(out: ByteWriter, entries: readonly BinlogEntry[]): 
   }
 }
 
+/** Returns the exact size of a non-empty run. */
+export function encodedEntriesBytes(entries: readonly BinlogEntry[]): number {
+  let bytes = varintBytes(entries[0]!.index) + varintBytes(entries.length);
+  for (const { term, data } of entries)
+    bytes += varintBytes(term) + 1 + varintBytes(data.length) + data.length;
+  return bytes;
+}
+
 /**
  * Decodes a run of entries. Their data aliases `payload`, so the caller must not modify it, and it stays in
  * memory for as long as the entries do.
@@ -58,6 +66,9 @@ export function decodeEntries(payload: Uint8Array): BinlogEntry[] {
   });
   return entries;
 }
+
+/** The functions that the peer protocol uses (`rpc/codec/raft-codec.ts`). */
+export const ENTRIES_CODEC = { encodedEntriesBytes, writeEntries, decodeEntries };
 
 /**
  * Returns the indexes and terms of an encoded run, skipping over the entries' data. This is all that the
