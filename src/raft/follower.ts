@@ -174,8 +174,8 @@ export class Follower {
    * backpressure: the leader's in-flight window fills up, and the leader probes again later.
    */
   private isOverloaded(): boolean {
-    const { log, settings } = this.state;
-    return log.unappliedBytes > settings.memoryBytesMax + settings.inflightBytesMax;
+    const { log, settings, cacheBytesMax } = this.state;
+    return log.unappliedBytes > cacheBytesMax() + settings.inflightBytesMax;
   }
 
   private accept(to: MemberId, index: Index): void {

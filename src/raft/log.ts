@@ -19,7 +19,7 @@
 import { invariant } from '../util/assert.js';
 import { EntryCache, entryBytes } from './entry-cache.js';
 import type { Entry, Index, SnapshotMetadata, Term } from './message.js';
-import type { RaftSettings, RecoveredLog } from './ready.js';
+import type { RecoveredLog } from './ready.js';
 import { TermRuns } from './term-runs.js';
 
 interface InProgressBatch {
@@ -58,7 +58,7 @@ export class RaftLog {
     start: RecoveredLog,
     appliedIndex: Index,
     commitHint: Index,
-    private readonly settings: Pick<RaftSettings, 'memoryBytesMax'>,
+    private readonly cacheBytesMax: () => number,
   ) {
     const { compactedIndex, compactedTerm, lastIndex } = start;
     const coversApplied = appliedIndex >= compactedIndex && appliedIndex <= lastIndex;
@@ -370,7 +370,7 @@ export class RaftLog {
   }
 
   /** Evicts applied entries. They are cached only for the sake of other members. */
-  trimCache(bytesMax = this.settings.memoryBytesMax): void {
+  trimCache(bytesMax = this.cacheBytesMax()): void {
     const evictableIndex = Math.min(this.appliedIndex, this.savedIndex);
     while (this.cache.bytes > bytesMax && this.cache.first <= evictableIndex) this.cache.dropFirst();
   }

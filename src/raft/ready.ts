@@ -53,7 +53,7 @@ export interface RaftSettings {
   readonly uncommittedBytesMax: number;
   /**
    * Size of the entry cache, which holds saved and applied entries that followers may still need. Older
-   * entries are loaded from the binlog. The value is read on every use, so it may change at run time.
+   * entries are loaded from the binlog. It is divided by `RaftOptions.groupCount`.
    */
   readonly memoryBytesMax: number;
   /**
@@ -124,6 +124,8 @@ export interface RaftOptions {
   readonly nowMs: number;
   readonly random: Random;
   readonly settings: RaftSettings;
+  /** Returns the number of groups that currently share `memoryBytesMax`. The default is one. */
+  readonly groupCount?: () => number;
 }
 
 /** A batch of work for the driver: state to persist, messages to send and entries to apply. */

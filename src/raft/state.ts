@@ -56,6 +56,8 @@ export class RaftState {
   readonly settings: RaftSettings;
   readonly random: Random;
   readonly log: RaftLog;
+  /** Returns this group's share of `memoryBytesMax`. */
+  readonly cacheBytesMax: () => number;
   readonly outbox = new Outbox();
   /** This member's promise not to help elect another leader until the current leader's lease expires. */
   readonly leasePromise: LeasePromise;
@@ -68,7 +70,7 @@ export class RaftState {
    * since this member started.
    */
   configurationIndex: Index = 0;
-  nowMs: number;
+  nowMs = 0;
   /** The time at which the election timer of a follower or candidate fires. */
   electionDueMs = 0;
   /**
@@ -107,7 +109,9 @@ export class RaftState {
     this.random = options.random;
     this.configuration = options.configuration;
     this.nowMs = options.nowMs;
-    this.log = new RaftLog(options.log, options.appliedIndex, hardState.commit, settings);
+    const { groupCount = () => 1 } = options;
+    this.cacheBytesMax = () => settings.memoryBytesMax / groupCount();
+    this.log = new RaftLog(options.log, options.appliedIndex, hardState.commit, this.cacheBytesMax);
     // A torn final batch may have persisted entries of a new term but lost the accompanying hard state. This
     // member cannot have sent a vote in that term.
     const isTermBehindLog = hardState.term < this.log.lastTerm;

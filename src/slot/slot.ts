@@ -156,7 +156,8 @@ export class Slot<R>
       first: recovered === undefined && descriptor.voters[0] === descriptor.memberId,
       nowMs: env.monotonicMs(),
       random: env.random,
-      settings: raftSettings(deps, descriptor),
+      settings: raftSettings(settings, descriptor),
+      groupCount: () => shared.slotCount,
     });
     this.applier = new Applier(applied, state, stateMachine, this.loader, this);
     this.freezer = new Freezer(state, this.clock, this.applier, this);
@@ -660,17 +661,13 @@ export class Slot<R>
   }
 }
 
-/** Returns the Raft settings for one group. The node's memory limit is divided among its current slots. */
 function raftSettings(
-  { settings, shared }: Pick<SlotDeps<unknown, unknown>, 'settings' | 'shared'>,
+  settings: SlotSettings,
   { memberId, isAsync }: ReplicaDescriptor,
 ): RaftSettings {
   return {
     ...settings.raft,
     sendEveryMs: isAsync ? settings.raft.sendEveryMs : 0,
     followerRank: (member) => ringDistance(nodeIdOf(memberId), nodeIdOf(member)),
-    get memoryBytesMax() {
-      return settings.raft.memoryBytesMax / shared.slotCount;
-    },
   };
 }

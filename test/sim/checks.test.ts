@@ -119,7 +119,7 @@ class Replica {
     { compactedIndex: 0, compactedTerm: 0, terms: [], lastIndex: 0, entries: [] },
     0,
     0,
-    { memoryBytesMax: 1 << 20 },
+    () => 1 << 20,
   );
   readonly slot: NodeSlot;
 
