@@ -29,6 +29,12 @@ interface InProgressBatch {
   readonly sequence: number;
 }
 
+/**
+ * A member caches this many applied entries even if it knows of no one who lacks them, so that as a new leader
+ * it can serve a slightly slower follower from memory. More would survive into the garbage collector's old generation.
+ */
+const RECENT_ENTRIES = 16;
+
 export class RaftLog {
   /** Index of the last entry discarded by log compaction. The retained log starts right after it. */
   compactedIndex: Index;
@@ -373,6 +379,12 @@ export class RaftLog {
   trimCache(bytesMax = this.cacheBytesMax()): void {
     const evictableIndex = Math.min(this.appliedIndex, this.savedIndex);
     while (this.cache.bytes > bytesMax && this.cache.first <= evictableIndex) this.cache.dropFirst();
+  }
+
+  /** Evicts the applied entries up to `index`, except for the most recent ones. */
+  evictUpTo(index: Index): void {
+    const evictableIndex = Math.min(index, this.appliedIndex - RECENT_ENTRIES, this.savedIndex);
+    while (this.cache.first <= evictableIndex) this.cache.dropFirst();
   }
 
   private recoverCache(start: RecoveredLog): EntryCache {

@@ -255,6 +255,7 @@ export class Raft implements RaftCore {
     }
     state.log.appliedTo(index);
     if (hasOneMember(state.configuration)) state.log.trimCache(0);
+    state.log.evictUpTo(this.role.kind === 'leader' ? this.role.replication.lowestMatch : index);
     if (this.role.kind !== 'leader') return;
     if (changed) this.role.onConfigurationApplied();
     this.role.maybeLeaveJoint();

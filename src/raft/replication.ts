@@ -80,6 +80,13 @@ export class Replication {
   readonly ackedRound = (id: MemberId): number =>
     id === this.state.id ? Number.POSITIVE_INFINITY : (this.peers.get(id)?.ackedRound ?? 0);
 
+  /** The highest index that all followers are known to have. */
+  get lowestMatch(): Index {
+    let lowest = this.state.log.lastIndex;
+    for (const { match } of this.all) lowest = Math.min(lowest, match);
+    return lowest;
+  }
+
   /** Returns the progress of the given members, excluding the leader itself. */
   progressSummaries(members: readonly MemberId[]): readonly PeerProgress[] {
     return members.flatMap((id) => {

@@ -157,6 +157,25 @@ test('entries that were evicted from memory are loaded from disk', () => {
   assert.equal(network.sent.get('snapshot'), undefined);
 });
 
+test('only the leader caches many entries, and only while a follower lacks them', () => {
+  const network = new Network(3);
+  network.elect(1);
+  const cachedKib = (id: number): number => network.raft(id).cachedBytes / 1024;
+  const write = (count: number): void => {
+    for (let at = 0; at < count; at++) {
+      network.propose(1, 'x'.repeat(1024));
+      network.settle();
+    }
+  };
+  network.passes = ({ to }) => to !== 3;
+  write(100);
+  assert(cachedKib(1) >= 100 && cachedKib(2) < 20);
+  network.passes = () => true;
+  network.advance(1000);
+  write(1);
+  assert([1, 2, 3].every((id) => cachedKib(id) < 20));
+});
+
 test('proposals are rejected if too large or if too much is uncommitted, but one always fits', () => {
   const settings = { proposalBytesMax: 100, uncommittedBytesMax: 50 };
   const network = new Network(3, { settings });
