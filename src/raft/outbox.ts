@@ -6,16 +6,16 @@
  * from the shared state and the log.
  */
 import type { Index, MemberId, Message } from './message.js';
-import type { EntryLoad, ReadState } from './ready.js';
+import type { EntryLoad, ReadState, Ready } from './ready.js';
 
 export class Outbox {
-  messages: Message[] = [];
+  readonly messages: Message[] = [];
   /** Messages that may be sent only after the `Ready` is durable, such as votes and append replies. */
-  messagesAfterSave: Message[] = [];
-  reads: ReadState[] = [];
+  readonly messagesAfterSave: Message[] = [];
+  readonly reads: ReadState[] = [];
   /** Requests to read entries from disk, for followers that need entries that are no longer cached. */
-  loads: EntryLoad[] = [];
-  snapshotsNeeded: MemberId[] = [];
+  readonly loads: EntryLoad[] = [];
+  readonly snapshotsNeeded: MemberId[] = [];
   /**
    * Nonzero if the leader has seen this member acknowledge this index, but the log ends earlier. The disk has
    * then lost entries, and the member must stop.
@@ -40,7 +40,7 @@ export class Outbox {
 
   /** Returns the buffered output and empties the buffer. */
   take(): Pick<
-    Outbox,
+    Ready,
     | 'messages'
     | 'messagesAfterSave'
     | 'reads'
@@ -49,15 +49,27 @@ export class Outbox {
     | 'lostAckedIndex'
     | 'conflictIndex'
   > {
-    const { messages, messagesAfterSave, reads, loads, snapshotsNeeded, lostAckedIndex, conflictIndex } =
-      this;
-    this.messages = [];
-    this.messagesAfterSave = [];
-    this.reads = [];
-    this.loads = [];
-    this.snapshotsNeeded = [];
+    const { lostAckedIndex, conflictIndex } = this;
     this.lostAckedIndex = 0;
     this.conflictIndex = 0;
-    return { messages, messagesAfterSave, reads, loads, snapshotsNeeded, lostAckedIndex, conflictIndex };
+    return {
+      messages: takeAll(this.messages),
+      messagesAfterSave: takeAll(this.messagesAfterSave),
+      reads: takeAll(this.reads),
+      loads: takeAll(this.loads),
+      snapshotsNeeded: takeAll(this.snapshotsNeeded),
+      lostAckedIndex,
+      conflictIndex,
+    };
   }
+}
+
+const NONE: readonly never[] = [];
+
+/** Empties the list, but keeps its capacity. Most lists are empty, and cost no allocation. */
+function takeAll<Item>(list: Item[]): readonly Item[] {
+  if (list.length === 0) return NONE;
+  const items = list.slice();
+  while (list.length > 0) list.pop();
+  return items;
 }

@@ -204,7 +204,7 @@ export class ByteWriter {
 
   /** Returns the bytes written so far. The writer must not be used afterward. */
   finish(): Buffer {
-    return this.buffer.subarray(0, this.used);
+    return sliceOf(this.buffer, 0, this.used);
   }
 
   /** Returns the bytes written so far, and starts over. They are valid until the next write. */

@@ -447,9 +447,7 @@ export class ReplicaLog {
 
   private extend(run: TermRun, location: FrameLocation): void {
     const tail = this.sortedRegions[this.sortedRegions.length - 1];
-    invariant(tail === undefined || tail.last < run.first, 'binlog: entries appended out of order', {
-      ...run,
-    });
+    invariant(tail === undefined || tail.last < run.first, 'binlog: entries appended out of order', { run });
     if (tail !== undefined && canExtend(tail, run, location)) {
       tail.last = run.last;
       tail.replicaBytes += location.endOffset - location.offset;

@@ -18,7 +18,7 @@
  * `storage/binlog/segment.ts` classifies the end of a segment as clean, torn or corrupt.
  */
 import { crc32c } from '@node-rs/crc32';
-import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, FormatError, Slicer } from '../../util/bytes.js';
 import type { BinlogRecord, ReplicaId } from './binlog.js';
 import { decodeEntries, writeEntries } from './entry-codec.js';
 
@@ -125,28 +125,29 @@ export class BatchEncoder {
    * longer be reallocated.
    */
   finish(segment: number): Buffer {
-    const bytes = this.out.finish();
+    const batch = new Slicer(this.out.finish());
     const seed = segmentSeed(segment);
     for (const { span, replicaId, code } of this.frames)
-      writeFrameHeader(bytes, span.start, span.end, replicaId, code, seed);
-    return bytes;
+      writeFrameHeader(batch, span.start, span.end, replicaId, code, seed);
+    return batch.bytes;
   }
 }
 
 function writeFrameHeader(
-  bytes: Buffer,
+  batch: Slicer,
   start: number,
   end: number,
   replicaId: ReplicaId,
   code: number,
   seed: number,
 ): void {
+  const { bytes } = batch;
   const length = end - start;
   bytes.writeUInt32BE(length, start);
   bytes.writeUInt32BE(replicaId, start + 8);
   bytes[start + 12] = code;
   bytes.writeUIntBE(headerCheck(length, replicaId, code, seed), start + 13, 3);
-  bytes.writeUInt32BE(crc32c(bytes.subarray(start + 8, end), seed), start + 4);
+  bytes.writeUInt32BE(crc32c(batch.slice(start + 8, length - 8), seed), start + 4);
 }
 
 function writePayload(out: ByteWriter, record: StoredRecord): void {
