@@ -102,9 +102,18 @@ export class Raft implements RaftCore {
     return this.state.log.commitIndex;
   }
 
+  /** True if the next `Ready` has entries to apply. */
+  get hasCommitted(): boolean {
+    return this.state.log.hasCommitted;
+  }
+
+  get isSoleMember(): boolean {
+    return hasOneMember(this.state.configuration);
+  }
+
   /** The highest index whose commit another member may know of. In a group of one, it falls behind `commitIndex`. */
   get sharedCommitIndex(): Index {
-    return hasOneMember(this.state.configuration) ? this.commitIndexAtLastChange : this.commitIndex;
+    return this.isSoleMember ? this.commitIndexAtLastChange : this.commitIndex;
   }
 
   /** The size of the log entries that are held in memory. */
@@ -254,7 +263,7 @@ export class Raft implements RaftCore {
       changed = true;
     }
     state.log.appliedTo(index);
-    if (hasOneMember(state.configuration)) state.log.trimCache(0);
+    if (this.isSoleMember) state.log.trimCache(0);
     state.log.evictUpTo(this.role.kind === 'leader' ? this.role.replication.lowestMatch : index);
     if (this.role.kind !== 'leader') return;
     if (changed) this.role.onConfigurationApplied();

@@ -24,7 +24,7 @@
  */
 
 import type { ConfigurationResult } from '../raft/leader.js';
-import { hasOneMember, membersOf } from '../raft/membership.js';
+import { membersOf } from '../raft/membership.js';
 import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
 import type { ConfigurationChange, EntryLoad, RaftSettings, RaftStatus, Ready } from '../raft/ready.js';
@@ -213,14 +213,15 @@ export class Slot<R>
     this.serving.queryAcks(query);
   }
 
-  receive(message: Message): void {
+  /** `nowMs` must have been read after the message arrived, because a lease promise starts at that time. */
+  receive(message: Message, nowMs = this.now()): void {
     if (this.isClosed) return;
     if (this.installer.isInstalling) {
       // A leader repeats what was dropped, but a candidate would wait for its election timeout.
       if (message.kind === 'vote') this.installer.whenInstalled(() => this.receive(message));
       return;
     }
-    this.raft.step(message, this.now());
+    this.raft.step(message, nowMs);
     this.wake();
   }
 
@@ -302,7 +303,7 @@ export class Slot<R>
   }
 
   get isSoleReplica(): boolean {
-    return hasOneMember(this.status.configuration);
+    return this.raft.isSoleMember;
   }
 
   /**
@@ -550,7 +551,8 @@ export class Slot<R>
     for (const message of ready.messagesAfterSave) this.peers.send(this, message);
     // The acknowledgment is sent at the end of this event loop iteration, so apply afterward.
     if (this.hasEntriesToAck(ready)) this.wakeLast();
-    else this.wake();
+    // A leader usually saves an entry before it is committed, and then has nothing to do until the acknowledgment.
+    else if (!this.isLeader || this.raft.hasCommitted) this.wake();
   }
 
   /**

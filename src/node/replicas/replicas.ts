@@ -269,16 +269,17 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   }
 
   receiveAll(messages: readonly { readonly groupId: number; readonly message: Message }[]): void {
+    const nowMs = this.deps.env.monotonicMs();
     this.deps.scheduler.coalesce(() => {
       for (const { groupId, message } of messages)
-        if (!this.view.isAbandoned(groupId, message.from)) this.receive(groupId, message);
+        if (!this.view.isAbandoned(groupId, message.from)) this.receive(groupId, message, nowMs);
     });
   }
 
-  receive(groupId: number, message: Message): void {
+  receive(groupId: number, message: Message, nowMs?: number): void {
     const slot = this.byGroup.get(groupId);
     if (slot?.descriptor.memberId === message.to) {
-      if (this.diskPressure.acceptsMessage(message, slot.raft.kind)) slot.receive(message);
+      if (this.diskPressure.acceptsMessage(message, slot.raft.kind)) slot.receive(message, nowMs);
     } else if (isFromLeader(message) && this.leaderMayCreate(groupId, message.to))
       this.createForLeader(groupId, message);
     else if (isFromCandidate(message)) {
