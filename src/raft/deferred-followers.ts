@@ -8,15 +8,14 @@
  * on all of them.
  *
  * All groups led by a node prefer the same follower, so that their entries share messages and syncs. The
- * preferred follower is the one with the lowest recent acknowledgment latency, and `followerRank` breaks
- * ties. A follower whose acknowledgment is overdue is not counted until the acknowledgment arrives.
+ * preferred follower is the one whose node has the lowest recent acknowledgment latency, and `followerRank`
+ * breaks ties. A follower whose acknowledgment is overdue is not counted until the acknowledgment arrives.
  *
  * Invariant: either the leader and the followers that are not deferred form a quorum, or no follower is
  * deferred. The choice affects only commit latency, and adds at most `spareSendMs` plus the round trip to a
  * deferred follower.
  */
 import { isJoint } from './membership.js';
-import type { MemberId } from './message.js';
 import type { Progress } from './progress.js';
 import type { RaftState } from './state.js';
 
@@ -34,31 +33,28 @@ const NEAR_MS = 4;
 const UNAVAILABLE = Number.POSITIVE_INFINITY;
 
 export class DeferredFollowers {
-  constructor(
-    private readonly state: RaftState,
-    private readonly peers: ReadonlyMap<MemberId, Progress>,
-  ) {}
+  constructor(private readonly state: RaftState) {}
 
   /**
    * Returns true if appends to this follower may be deferred because other members form a quorum without it.
    */
-  isDeferred(id: MemberId, progress: Progress): boolean {
-    const { configuration, isVoter, settings } = this.state;
-    if (settings.spareSendMs === 0 || !isVoter || isJoint(configuration)) return false;
-    let acksNeeded = Math.floor(configuration.voters.length / 2);
-    for (const other of configuration.voters) {
-      const otherProgress = this.peers.get(other);
-      if (other !== id && otherProgress !== undefined && this.ranksBefore(other, otherProgress, id, progress))
-        acksNeeded--;
-    }
-    return acksNeeded <= 0 || !configuration.voters.includes(id);
+  isDeferred(follower: Progress, all: readonly Progress[]): boolean {
+    const { configuration, settings } = this.state;
+    if (settings.spareSendMs === 0 || !this.state.isVoter || isJoint(configuration)) return false;
+    const { voters } = configuration;
+    let acksNeeded = Math.floor(voters.length / 2);
+    for (const other of all)
+      if (other !== follower && voters.includes(other.id) && this.ranksBefore(other, follower)) acksNeeded--;
+    return acksNeeded <= 0 || !voters.includes(follower.id);
   }
 
-  private ranksBefore(id: MemberId, progress: Progress, other: MemberId, otherProgress: Progress): boolean {
+  private ranksBefore(one: Progress, other: Progress): boolean {
     const { followerRank } = this.state.settings;
-    const distance = this.distance(progress);
-    const otherDistance = this.distance(otherProgress);
-    return distance === otherDistance ? followerRank(id) < followerRank(other) : distance < otherDistance;
+    const distance = this.distance(one);
+    const otherDistance = this.distance(other);
+    return distance === otherDistance
+      ? followerRank(one.id) < followerRank(other.id)
+      : distance < otherDistance;
   }
 
   /** Returns the follower's latency on a logarithmic scale: 0 up to `NEAR_MS`, plus 1 for each doubling. */
@@ -66,7 +62,7 @@ export class DeferredFollowers {
     const { nowMs, settings } = this.state;
     const isLate = ackLatency.outstandingMs(nowMs) > LATE_ACK_FACTOR * settings.spareSendMs;
     if (isLate || state !== 'replicate' || down) return UNAVAILABLE;
-    const { minMs } = ackLatency;
+    const { minMs } = ackLatency.node;
     return minMs <= NEAR_MS ? 0 : Math.ceil(Math.log2(minMs / NEAR_MS));
   }
 }

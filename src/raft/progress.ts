@@ -14,7 +14,7 @@
  * - In the `replicate` state, every entry in `[match + 1, next - 1]` is in flight.
  */
 import { invariant } from '../util/assert.js';
-import { AckLatency } from './ack-latency.js';
+import { AckLatency, NodeLatency } from './ack-latency.js';
 import type { Index, MemberId } from './message.js';
 
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -68,7 +68,7 @@ export class Progress {
   private heartbeatCommit: Index = 0;
   /** True if the follower's node appears to be down. The group may then quiesce without this follower. */
   down = false;
-  readonly ackLatency = new AckLatency();
+  readonly ackLatency: AckLatency;
   /**
    * Send time of the latest heartbeat that quiesced the follower, or -Infinity if the follower is not known
    * to be quiesced.
@@ -92,7 +92,9 @@ export class Progress {
     readonly id: MemberId,
     next: Index,
     nowMs: number,
+    nodeLatency = new NodeLatency(),
   ) {
+    this.ackLatency = new AckLatency(nodeLatency);
     this.next = next;
     this.waitingSinceMs = nowMs;
   }

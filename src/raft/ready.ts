@@ -15,6 +15,7 @@
  * Several `Ready`s may be between steps 2 and 3 at once. The binlog preserves their order.
  */
 import type { Random } from '../runtime/random.js';
+import type { NodeLatency } from './ack-latency.js';
 import type {
   Configuration,
   Entry,
@@ -82,6 +83,8 @@ export interface RaftSettings {
    * the same node in all groups that a node leads.
    */
   readonly followerRank: (id: MemberId) => number;
+  /** Returns the latency estimate of the member's node. Without it, each group keeps its own estimates. */
+  readonly latencyOf?: (id: MemberId) => NodeLatency | undefined;
   /** A group quiesces after this long without requests (see docs/internals/raft.md). Infinity disables quiescence. */
   readonly quiesceAfterMs: number;
 }

@@ -45,7 +45,7 @@ export class Replication {
   constructor(state: RaftState, send: (to: MemberId, body: MessageBody) => void) {
     this.state = state;
     this.send = send;
-    this.deferredFollowers = new DeferredFollowers(state, this.peers);
+    this.deferredFollowers = new DeferredFollowers(state);
   }
 
   /**
@@ -56,7 +56,8 @@ export class Replication {
     for (const id of this.peers.keys()) if (!members.includes(id)) this.peers.delete(id);
     for (const id of members) {
       if (id === this.state.id || this.peers.has(id)) continue;
-      this.peers.set(id, new Progress(id, this.state.log.lastIndex + 1, this.state.nowMs));
+      const { log, nowMs, settings } = this.state;
+      this.peers.set(id, new Progress(id, log.lastIndex + 1, nowMs, settings.latencyOf?.(id)));
     }
     this.all = [...this.peers.values()];
   }
@@ -226,7 +227,7 @@ export class Replication {
     const { id } = progress;
     const { log } = this.state;
     let sent = false;
-    if (!releaseDelayed && this.maybeDelay(id, progress)) return;
+    if (!releaseDelayed && this.maybeDelay(progress)) return;
     while (progress.next <= log.lastIndex && this.maySend(progress)) {
       if (!this.sendNext(id, progress)) break;
       sent = true;
@@ -240,13 +241,14 @@ export class Replication {
    * every follower, in groups whose clients do not wait for replication. `spareSendMs` delays them only for a
    * follower that is not needed for a quorum.
    */
-  private maybeDelay(id: MemberId, progress: Progress): boolean {
+  private maybeDelay(progress: Progress): boolean {
     const { log, settings } = this.state;
     const isCaughtUp =
       progress.state === 'replicate' && !progress.needsProbe && progress.next >= log.firstCachedIndex;
     if (!isCaughtUp || progress.next > log.lastIndex) return false;
     const everyMs =
-      settings.sendEveryMs || (this.deferredFollowers.isDeferred(id, progress) ? settings.spareSendMs : 0);
+      settings.sendEveryMs ||
+      (this.deferredFollowers.isDeferred(progress, this.all) ? settings.spareSendMs : 0);
     if (everyMs === 0) return false;
     if (this.delayedDueMs === Number.POSITIVE_INFINITY) this.delayedDueMs = this.state.nextAlignedMs(everyMs);
     return true;

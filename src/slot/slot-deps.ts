@@ -3,6 +3,7 @@
  * node (scheduler, storage, peers and Pub/Sub), and a listener for its events.
  */
 
+import type { NodeLatency } from '../raft/ack-latency.js';
 import type { Message } from '../raft/message.js';
 import type { RaftSettings } from '../raft/ready.js';
 import type { Env } from '../runtime/env.js';
@@ -26,7 +27,7 @@ import type { SharedPool } from './state/pool/shared-pool.js';
 
 export interface SlotSettings extends RequestSettings {
   /** `memoryBytesMax` is the total for all slots of the node. */
-  readonly raft: Omit<RaftSettings, 'followerRank'>;
+  readonly raft: Omit<RaftSettings, 'followerRank' | 'latencyOf'>;
   /**
    * Bytes of applied entries to retain in the binlog for lagging followers, in total for all slots of the
    * node.
@@ -123,6 +124,8 @@ export interface SlotPeers<S> {
    * node.
    */
   isDown(nodeId: number): boolean;
+  /** Returns the estimate that all slots share of how fast the node acknowledges entries. */
+  readonly latencyOf?: (nodeId: number) => NodeLatency;
   /** Announces that this node's event loop will be blocked for this long. */
   announceStall(forMs: number): void;
   /**

@@ -27,7 +27,7 @@ import type { ConfigurationResult } from '../raft/leader.js';
 import { membersOf } from '../raft/membership.js';
 import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
-import type { ConfigurationChange, EntryLoad, RaftSettings, RaftStatus, Ready } from '../raft/ready.js';
+import type { ConfigurationChange, EntryLoad, RaftStatus, Ready } from '../raft/ready.js';
 import { type Env, isLoopBudgetSpent } from '../runtime/env.js';
 import { Reservation } from '../runtime/memory/account.js';
 import type { BinlogEntry, RecoveredReplica } from '../storage/binlog/binlog.js';
@@ -49,11 +49,11 @@ import {
   lostCommitsError,
   nodeIdOf,
   type ReplicaDescriptor,
-  ringDistance,
 } from './model/replica-descriptor.js';
 import type { RequestBody } from './model/request-body.js';
 import { SlotClock } from './model/slot-clock.js';
 import type { StateMachine } from './model/state-machine.js';
+import { raftSettings } from './raft-settings.js';
 import type { SlotRequest } from './requests/request.js';
 import type { RequestTracker } from './requests/request-tracker.js';
 import type { ServedSlot } from './requests/served-slot.js';
@@ -156,7 +156,7 @@ export class Slot<R>
       first: recovered === undefined && descriptor.voters[0] === descriptor.memberId,
       nowMs: env.monotonicMs(),
       random: env.random,
-      settings: raftSettings(settings, descriptor),
+      settings: raftSettings(settings, deps.peers, descriptor),
       groupCount: () => shared.slotCount,
     });
     this.applier = new Applier(applied, state, stateMachine, this.loader, this);
@@ -661,15 +661,4 @@ export class Slot<R>
     this.serving.onSnapshotInstalled(index);
     this.peers.snapshots.onInstalled(this);
   }
-}
-
-function raftSettings(
-  settings: SlotSettings,
-  { memberId, isAsync }: ReplicaDescriptor,
-): RaftSettings {
-  return {
-    ...settings.raft,
-    sendEveryMs: isAsync ? settings.raft.sendEveryMs : 0,
-    followerRank: (member) => ringDistance(nodeIdOf(memberId), nodeIdOf(member)),
-  };
 }

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { NodeLatency } from '../../src/raft/ack-latency.js';
 import { Network } from './network.js';
 
 function group(voters: number, learners: number[] = []): Network {
@@ -82,4 +83,25 @@ test('flushAppends sends entries to all followers', () => {
   network.raft(1).flushAppends();
   network.settle();
   assert.equal(lastOf(network, 3), lastOf(network, 1));
+});
+
+test("a group prefers the follower that the node's other groups have found to be nearer", () => {
+  const latencies = new Map([2, 3].map((id) => [id, new NodeLatency()]));
+  const settings = { spareSendMs: 20, commitNoticeMs: 100, latencyOf: (id: number) => latencies.get(id) };
+  const network = new Network(3, { settings });
+  network.elect(1);
+  for (let round = 0; round < 20; round++) {
+    network.advance(100);
+    latencies.get(2)!.add(50, network.nowMs);
+    latencies.get(3)!.add(1, network.nowMs);
+  }
+  assert(committed(network, 'a'));
+  assert.deepEqual([lastOf(network, 2), lastOf(network, 3)], [lastOf(network, 1) - 1, lastOf(network, 1)]);
+});
+
+test('a burst of slow acknowledgments does not change the latency estimate', () => {
+  const latency = new NodeLatency();
+  latency.add(1, 0);
+  for (let nowMs = 1; nowMs < 400; nowMs++) latency.add(30, nowMs);
+  assert.equal(latency.minMs, 1);
 });

@@ -2,6 +2,7 @@
  * Opens one replica: loads its state from the engine, attaches the log recovered from the binlog, and
  * connects it to the node's shared services.
  */
+import { NodeLatency } from '../../raft/ack-latency.js';
 import type { Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
 import type { StoredState } from '../../slot/checkpoint/stored-states.js';
@@ -67,13 +68,15 @@ export function createSlotServices(deps: ReplicasDeps, owner: ReplicaOwner): Slo
     if (!pressure.shouldWithhold(message))
       deps.sendRaftMessage(nodeIdOf(message.to), from.descriptor.groupId, message);
   };
+  const latencies = new Map<number, NodeLatency>();
+  const latencyOf = (nodeId: number) => latencies.getOrInsertComputed(nodeId, () => new NodeLatency());
   return {
     env,
     settings,
     shared: owner,
     scheduler,
     disks: { binlog, engine, checkpointer, pressure, backupsNeedLog: deps.backupsNeedLog },
-    peers: { send, isDown, announceStall, featureLevel, clusterTime, snapshots },
+    peers: { send, isDown, latencyOf, announceStall, featureLevel, clusterTime, snapshots },
     pubsub: {
       publish: (groupId, notices, source) => deps.channels().publishNotices(notices, groupId, source),
       keyspaceEventsEnabled: () => deps.channels().needsKeyEvents,
