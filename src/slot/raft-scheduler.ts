@@ -69,7 +69,7 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   private applyStartedAtMs: number | undefined;
   /** Slots that used up their time slice and have more work. They run last in the next iteration. */
   private runLast: Slot<R>[] = [];
-  /** Slots that have something to propose and are waiting for the batch in flight. */
+  /** Slots that have something to propose. They all run in the next pass in which entries may be proposed. */
   private waitingToPropose = new Set<Slot<R>>();
   private scheduled = false;
   private batchesInFlight = 0;
@@ -155,14 +155,12 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     return false;
   }
 
-  /**
-   * Wakes a slot whose only work is a proposal. The slot does not run while proposals are waiting for the
-   * batch in flight.
-   */
+  /** Wakes a slot whose only work is a proposal. Passes in which it could not propose leave it out. */
   wakeToPropose(slot: Slot<R>): void {
-    if (this.mayPropose || this.closed || !this.slots.has(slot)) return this.wake(slot);
+    if (this.closed || !this.slots.has(slot)) return;
     this.waitingToPropose.add(slot);
     this.markAwake(slot);
+    if (!this.isCoalescing) this.scheduleProposals();
   }
 
   /**
@@ -205,7 +203,7 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     for (const slot of this.awake) {
       if (nowMs < slot.tickDueMs && slot.tickDueMs !== Number.POSITIVE_INFINITY) continue;
       slot.tick(nowMs);
-      if (!slot.isQuiesced || this.woken.has(slot)) continue;
+      if (!slot.isQuiesced || this.woken.has(slot) || this.waitingToPropose.has(slot)) continue;
       this.awake.delete(slot);
       this.onQuiesce(slot);
     }
@@ -252,12 +250,15 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
    * this event loop iteration.
    */
   private scheduleProposals(): void {
-    if (this.waitingToPropose.size === 0 || this.closed || !this.mayPropose) return;
+    if (this.waitingToPropose.size > 0 && !this.closed && this.mayPropose) this.schedulePass();
+  }
+
+  private wakeProposers(): void {
+    if (this.waitingToPropose.size === 0) return;
     for (const slot of this.waitingToPropose) this.woken.add(slot);
     // Allocate a new set instead of calling `clear`, whose discarded hash table would keep its successor
     // alive (see `util/churn-map.ts`).
     this.waitingToPropose = new Set();
-    this.schedulePass();
   }
 
   /**
@@ -268,11 +269,12 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
    * requires that, and is otherwise only written, with a deferred sync.
    */
   private runPass(isEndOfIteration: boolean): void {
+    const shouldPropose = (isEndOfIteration || this.isProposingFirst) && this.mayPropose;
+    if (shouldPropose) this.wakeProposers();
     if (isEndOfIteration) this.requeueDeferredSlots();
     if (this.closed || this.woken.size === 0) return;
     const slots = this.woken;
     this.woken = new Set();
-    const shouldPropose = (isEndOfIteration || this.isProposingFirst) && this.mayPropose;
     if (shouldPropose) this.batchEnded = false;
     const batch = new SaveBatch();
     for (const slot of slots) {
@@ -378,24 +380,21 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
       // Send the messages that waited for this batch before any new ones.
       this.flushMessages();
     });
-    const hasSoleReplica = [this.woken, this.waitingToPropose].some((slots) =>
-      someSlot(slots, (slot) => slot.isSoleReplica),
-    );
-    if (!hasSoleReplica) return this.runWoken();
-    this.scheduleProposals();
+    if (!this.somePendingSlot((slot) => slot.isSoleReplica)) return this.runWoken();
     this.env.stages.defer(this.proposeFirst, STAGE.proposals);
     this.schedulePass();
   }
 
   private readonly proposeFirst = (): void => {
-    if (!someSlot(this.woken, (slot) => slot.wantsToPropose)) return;
+    if (!this.somePendingSlot((slot) => slot.wantsToPropose)) return;
     this.isProposingFirst = true;
     this.runPass(false);
     this.isProposingFirst = false;
   };
-}
 
-function someSlot<R>(slots: Iterable<Slot<R>>, test: (slot: Slot<R>) => boolean): boolean {
-  for (const slot of slots) if (test(slot)) return true;
-  return false;
+  private somePendingSlot(test: (slot: Slot<R>) => boolean): boolean {
+    for (const slot of this.woken) if (test(slot)) return true;
+    for (const slot of this.waitingToPropose) if (test(slot)) return true;
+    return false;
+  }
 }

@@ -114,6 +114,19 @@ test('a slot woken by a message is handled synchronously, and proposes in a late
   );
 });
 
+test("a pass for a peer's message leaves out the slots that only want to propose", async () => {
+  const harness = new SchedulerHarness();
+  const { scheduler } = harness;
+  const a = harness.slot('a', undefined, 'record');
+  const b = harness.slot('b', undefined, undefined, 'record');
+  await harness.runIteration();
+  const from = harness.events.length;
+  scheduler.wakeToPropose(a);
+  scheduler.coalesce(() => scheduler.wake(b));
+  await harness.runIteration();
+  assert.deepEqual(harness.events.slice(from), ['a proposes', 'b proposes', 'append hardState+hardState']);
+});
+
 test('no callbacks run after a failed batch, including those queued behind it', async () => {
   const harness = new SchedulerHarness();
   const slot = harness.slot('a', 'record', 'message', 'record');
