@@ -19,7 +19,7 @@
 import { invariant } from '../util/assert.js';
 import { EntryCache, entryBytes } from './entry-cache.js';
 import type { Entry, Index, SnapshotMetadata, Term } from './message.js';
-import type { RaftSettings, RecoveredLog } from './ready.js';
+import type { RecoveredLog } from './ready.js';
 import { TermRuns } from './term-runs.js';
 
 interface InProgressBatch {
@@ -28,6 +28,12 @@ interface InProgressBatch {
   readonly lastTerm: Term;
   readonly sequence: number;
 }
+
+/**
+ * A member caches this many applied entries even if it knows of no one who lacks them, so that as a new leader
+ * it can serve a slightly slower follower from memory. More would survive into the garbage collector's old generation.
+ */
+const RECENT_ENTRIES = 16;
 
 export class RaftLog {
   /** Index of the last entry discarded by log compaction. The retained log starts right after it. */
@@ -58,7 +64,7 @@ export class RaftLog {
     start: RecoveredLog,
     appliedIndex: Index,
     commitHint: Index,
-    private readonly settings: Pick<RaftSettings, 'memoryBytesMax'>,
+    private readonly cacheBytesMax: () => number,
   ) {
     const { compactedIndex, compactedTerm, lastIndex } = start;
     const coversApplied = appliedIndex >= compactedIndex && appliedIndex <= lastIndex;
@@ -370,9 +376,15 @@ export class RaftLog {
   }
 
   /** Evicts applied entries. They are cached only for the sake of other members. */
-  trimCache(bytesMax = this.settings.memoryBytesMax): void {
+  trimCache(bytesMax = this.cacheBytesMax()): void {
     const evictableIndex = Math.min(this.appliedIndex, this.savedIndex);
     while (this.cache.bytes > bytesMax && this.cache.first <= evictableIndex) this.cache.dropFirst();
+  }
+
+  /** Evicts the applied entries up to `index`, except for the most recent ones. */
+  evictUpTo(index: Index): void {
+    const evictableIndex = Math.min(index, this.appliedIndex - RECENT_ENTRIES, this.savedIndex);
+    while (this.cache.first <= evictableIndex) this.cache.dropFirst();
   }
 
   private recoverCache(start: RecoveredLog): EntryCache {

@@ -15,6 +15,7 @@
  * Several `Ready`s may be between steps 2 and 3 at once. The binlog preserves their order.
  */
 import type { Random } from '../runtime/random.js';
+import type { NodeLatency } from './ack-latency.js';
 import type {
   Configuration,
   Entry,
@@ -53,7 +54,7 @@ export interface RaftSettings {
   readonly uncommittedBytesMax: number;
   /**
    * Size of the entry cache, which holds saved and applied entries that followers may still need. Older
-   * entries are loaded from the binlog. The value is read on every use, so it may change at run time.
+   * entries are loaded from the binlog. It is divided by `RaftOptions.groupCount`.
    */
   readonly memoryBytesMax: number;
   /**
@@ -82,6 +83,8 @@ export interface RaftSettings {
    * the same node in all groups that a node leads.
    */
   readonly followerRank: (id: MemberId) => number;
+  /** Returns the latency estimate of the member's node. Without it, each group keeps its own estimates. */
+  readonly latencyOf?: (id: MemberId) => NodeLatency | undefined;
   /** A group quiesces after this long without requests (see docs/internals/raft.md). Infinity disables quiescence. */
   readonly quiesceAfterMs: number;
 }
@@ -124,6 +127,8 @@ export interface RaftOptions {
   readonly nowMs: number;
   readonly random: Random;
   readonly settings: RaftSettings;
+  /** Returns the number of groups that currently share `memoryBytesMax`. The default is one. */
+  readonly groupCount?: () => number;
 }
 
 /** A batch of work for the driver: state to persist, messages to send and entries to apply. */

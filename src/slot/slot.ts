@@ -24,10 +24,10 @@
  */
 
 import type { ConfigurationResult } from '../raft/leader.js';
-import { hasOneMember, membersOf } from '../raft/membership.js';
+import { membersOf } from '../raft/membership.js';
 import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
-import type { ConfigurationChange, EntryLoad, RaftSettings, RaftStatus, Ready } from '../raft/ready.js';
+import type { ConfigurationChange, EntryLoad, RaftStatus, Ready } from '../raft/ready.js';
 import { type Env, isLoopBudgetSpent } from '../runtime/env.js';
 import { Reservation } from '../runtime/memory/account.js';
 import type { BinlogEntry, RecoveredReplica } from '../storage/binlog/binlog.js';
@@ -49,11 +49,11 @@ import {
   lostCommitsError,
   nodeIdOf,
   type ReplicaDescriptor,
-  ringDistance,
 } from './model/replica-descriptor.js';
 import type { RequestBody } from './model/request-body.js';
 import { SlotClock } from './model/slot-clock.js';
 import type { StateMachine } from './model/state-machine.js';
+import { raftSettings } from './raft-settings.js';
 import type { SlotRequest } from './requests/request.js';
 import type { RequestTracker } from './requests/request-tracker.js';
 import type { ServedSlot } from './requests/served-slot.js';
@@ -156,7 +156,8 @@ export class Slot<R>
       first: recovered === undefined && descriptor.voters[0] === descriptor.memberId,
       nowMs: env.monotonicMs(),
       random: env.random,
-      settings: raftSettings(deps, descriptor),
+      settings: raftSettings(settings, deps.peers, descriptor),
+      groupCount: () => shared.slotCount,
     });
     this.applier = new Applier(applied, state, stateMachine, this.loader, this);
     this.freezer = new Freezer(state, this.clock, this.applier, this);
@@ -212,14 +213,15 @@ export class Slot<R>
     this.serving.queryAcks(query);
   }
 
-  receive(message: Message): void {
+  /** `nowMs` must have been read after the message arrived, because a lease promise starts at that time. */
+  receive(message: Message, nowMs = this.now()): void {
     if (this.isClosed) return;
     if (this.installer.isInstalling) {
       // A leader repeats what was dropped, but a candidate would wait for its election timeout.
       if (message.kind === 'vote') this.installer.whenInstalled(() => this.receive(message));
       return;
     }
-    this.raft.step(message, this.now());
+    this.raft.step(message, nowMs);
     this.wake();
   }
 
@@ -302,7 +304,7 @@ export class Slot<R>
   }
 
   get isSoleReplica(): boolean {
-    return hasOneMember(this.status.configuration);
+    return this.raft.isSoleMember;
   }
 
   /**
@@ -550,7 +552,8 @@ export class Slot<R>
     for (const message of ready.messagesAfterSave) this.peers.send(this, message);
     // The acknowledgment is sent at the end of this event loop iteration, so apply afterward.
     if (this.hasEntriesToAck(ready)) this.wakeLast();
-    else this.wake();
+    // A leader usually saves an entry before it is committed, and then has nothing to do until the acknowledgment.
+    else if (!this.isLeader || this.raft.hasCommitted) this.wake();
   }
 
   /**
@@ -659,19 +662,4 @@ export class Slot<R>
     this.serving.onSnapshotInstalled(index);
     this.peers.snapshots.onInstalled(this);
   }
-}
-
-/** Returns the Raft settings for one group. The node's memory limit is divided among its current slots. */
-function raftSettings(
-  { settings, shared }: Pick<SlotDeps<unknown, unknown>, 'settings' | 'shared'>,
-  { memberId, isAsync }: ReplicaDescriptor,
-): RaftSettings {
-  return {
-    ...settings.raft,
-    sendEveryMs: isAsync ? settings.raft.sendEveryMs : 0,
-    followerRank: (member) => ringDistance(nodeIdOf(memberId), nodeIdOf(member)),
-    get memoryBytesMax() {
-      return settings.raft.memoryBytesMax / shared.slotCount;
-    },
-  };
 }

@@ -35,6 +35,10 @@ export function u32(value: number): Buffer {
   return out;
 }
 
+export function varintBytes(value: number): number {
+  return value <= 0xffffffff ? varint32Bytes(value) : 4 + varint32Bytes(value / 2 ** 28);
+}
+
 export function varint32Bytes(value: number): number {
   return Math.ceil((32 - Math.clz32(value | 1)) / 7);
 }
@@ -200,7 +204,7 @@ export class ByteWriter {
 
   /** Returns the bytes written so far. The writer must not be used afterward. */
   finish(): Buffer {
-    return this.buffer.subarray(0, this.used);
+    return sliceOf(this.buffer, 0, this.used);
   }
 
   /** Returns the bytes written so far, and starts over. They are valid until the next write. */
