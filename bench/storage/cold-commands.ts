@@ -111,8 +111,10 @@ async function runRound(store: ColdStore, entry: Buffer, { keys, pages, used }: 
   const { faults } = slot.shared.stats;
   slot = await store.open(SETTINGS);
   const readMs = await cpuMsOf(async () => {
-    for (let at = 0; at < keys.length; at += BATCH_ROWS) await slot.state.load(keys.slice(at, at + BATCH_ROWS));
-    for (let at = 0; at < used.length; at += BATCH_ROWS) await slot.state.loadPages(used.slice(at, at + BATCH_ROWS));
+    for (let at = 0; at < keys.length; at += BATCH_ROWS)
+      await slot.state.load(keys.slice(at, at + BATCH_ROWS));
+    for (let at = 0; at < used.length; at += BATCH_ROWS)
+      await slot.state.loadPages(used.slice(at, at + BATCH_ROWS));
   });
   // Pages that were only prefetched do not count toward the limit.
   await slot.state.loadPages(pages);

@@ -29,7 +29,8 @@ export function withBulkLoad<Machine extends StateMachine<Reply>>(machine: Machi
         invariant(view instanceof BaseView, 'a load command must run in a slot');
         return toReply(readLoadStep(view, command));
       }
-      const readsData = command.kind !== 'confirm' && command.kind !== 'isOpen' && command.kind !== 'listParts';
+      const readsData =
+        command.kind !== 'confirm' && command.kind !== 'isOpen' && command.kind !== 'listParts';
       return readsData && isFenced(view) ? RESTORING : machine.readInternal(view, command);
     },
     applyInternal(txn, command) {

@@ -33,7 +33,12 @@ import { checksOwnSpace, type SpaceShortage, withShortage } from './model/call-f
 import type { GrantCommand, InternalCommand } from './model/internal-commands.js';
 import { toKeyName } from './model/key-encoding.js';
 import { containsKey, type Interval } from './model/position.js';
-import { hasKeylessCommand, internalBatch, keysIncludingWatched, type RequestBody } from './model/request-body.js';
+import {
+  hasKeylessCommand,
+  internalBatch,
+  keysIncludingWatched,
+  type RequestBody,
+} from './model/request-body.js';
 import type { BlockingRules } from './model/state-machine.js';
 import { type View, WriteAttempted } from './model/txn.js';
 import { ReadOnlyFastPath } from './read-only-fast-path.js';
@@ -121,7 +126,14 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
       ...{ expectedRange, from, deadlineMs },
       done: (reason) => {
         if (reason !== undefined) return done({ kind: 'rejected', reason });
-        this.readWhenReady({ session, kind: 'read', allowFollowerRead: false, body: fetch, deadlineMs, done });
+        this.readWhenReady({
+          session,
+          kind: 'read',
+          allowFollowerRead: false,
+          body: fetch,
+          deadlineMs,
+          done,
+        });
       },
     });
   }

@@ -126,10 +126,7 @@ const WRONG = error('WRONGPASS invalid username-password pair or user is disable
 export class FakeSession implements Session {
   readonly search = () => Promise.reject(new CommandError('ERR this session has no slots to search'));
   readonly tableLimit = tableLimitView(undefined, undefined);
-  readonly transaction = new Transaction(
-    () => true,
-    new MemoryAccount('transactions'),
-  );
+  readonly transaction = new Transaction(() => true, new MemoryAccount('transactions'));
   /** Runs an empty transaction, because this fake cannot queue commands. */
   readonly runTransaction = async (): Promise<Reply> => {
     const queued = this.transaction.takeForExec();

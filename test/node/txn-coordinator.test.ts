@@ -5,15 +5,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import { CommitResolver } from '../../src/node/mixed-cluster/commit-resolver.js';
+import { OrphanLocks } from '../../src/node/mixed-cluster/orphan-locks.js';
 import { declaredLocks } from '../../src/node/routing/dist-txn.js';
 import type { RouteOutcome } from '../../src/node/routing/route.js';
 import type { SessionQueue } from '../../src/node/routing/session-queue.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
-import { CommitResolver } from '../../src/node/mixed-cluster/commit-resolver.js';
 import { TxnCoordinator } from '../../src/node/txn/coordinator.js';
 import { DistTxnQueue, type QueuedDistTxn } from '../../src/node/txn/dist-txn-queue.js';
 import { OptimisticRead } from '../../src/node/txn/optimistic-read.js';
-import { OrphanLocks } from '../../src/node/mixed-cluster/orphan-locks.js';
 import { RecordMemory } from '../../src/node/txn/record-memory.js';
 import { array, bulk, NULL, OK } from '../../src/resp/reply.js';
 import { MemoryAccount } from '../../src/runtime/memory/account.js';

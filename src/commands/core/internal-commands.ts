@@ -21,9 +21,9 @@ import {
 } from '../../slot/model/range-records.js';
 import type { Txn, View } from '../../slot/model/txn.js';
 import { COMMITTED_PREFIX } from '../../slot/txn/part.js';
-import { applyPart, applyResolution, partStateOf, type RunEffect, readTxnCommand } from './txn-commands.js';
-import { applyTwoPhaseCommand, readTwoPhaseCommand } from './two-phase-commands.js';
 import { applyMetadataTxn } from './metadata-txn.js';
+import { applyTwoPhaseCommand, readTwoPhaseCommand } from './two-phase-commands.js';
+import { applyPart, applyResolution, partStateOf, type RunEffect, readTxnCommand } from './txn-commands.js';
 
 export function readInternalCommand(view: View, command: InternalCommand): Reply {
   switch (command.kind) {

@@ -14,7 +14,10 @@ export function runWrite(
   scripts: ScriptEngine,
 ): Reply {
   const usesOneKey =
-    keys.length === 1 && spec.scripts === undefined && spec.keyPatterns === undefined && spec.otherDatabase === undefined;
+    keys.length === 1 &&
+    spec.scripts === undefined &&
+    spec.keyPatterns === undefined &&
+    spec.otherDatabase === undefined;
   return txn.runEffect === undefined || !usesOneKey
     ? spec.write(txn, argv, ctx, scripts)
     : txn.runEffect(keys[0]!, argv, () => spec.write(txn, argv, ctx, scripts));

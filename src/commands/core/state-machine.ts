@@ -243,7 +243,9 @@ function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): 
     // Undefined if no client needs keyspace events. Commands called from a script publish their own events.
     const publishEvents =
       spec.group === 'scripting' ? undefined : recordKeyspaceEvents(spec, txn, argv, ctx.nowMs);
-    const reply = isWrite(spec) ? runWrite(txn, request, spec, argv, ctx, scripts) : spec.read(txn, argv, ctx, scripts);
+    const reply = isWrite(spec)
+      ? runWrite(txn, request, spec, argv, ctx, scripts)
+      : spec.read(txn, argv, ctx, scripts);
     publishEvents?.(reply);
     recordUses(txn, request, ctx);
     return { reply, failed: false };

@@ -8,7 +8,15 @@
  * *read version*, a token with which it later checks that the keys have not changed.
  */
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
-import { type CommitCommand, type CompareKeysCommand, type InternalCommand, keysOfInternalCommand, type ListKeysCommand, type LockCommand, lockSetOf } from '../../slot/model/internal-commands.js';
+import {
+  type CommitCommand,
+  type CompareKeysCommand,
+  type InternalCommand,
+  keysOfInternalCommand,
+  type ListKeysCommand,
+  type LockCommand,
+  lockSetOf,
+} from '../../slot/model/internal-commands.js';
 import { rowName } from '../../slot/model/key-encoding.js';
 import type { ScanPage, Txn, View } from '../../slot/model/txn.js';
 import { decodeLock, encodeLock, lockRecordName, mergeLocks } from '../../slot/txn/key-locks.js';

@@ -35,7 +35,9 @@ export type RunEffect = (txn: Txn, argv: Argv, nowMs: number) => void;
 
 export function readTxnCommand(view: View, command: TxnReadCommand): Reply {
   if (command.kind === 'listParts')
-    return array(view.internalNames(UNRESOLVED_PREFIX).map((name) => bulk(name.slice(UNRESOLVED_PREFIX.length))));
+    return array(
+      view.internalNames(UNRESOLVED_PREFIX).map((name) => bulk(name.slice(UNRESOLVED_PREFIX.length))),
+    );
   // Without the grant, the requested pages could have been deleted.
   const slot = view.openGrant?.(command.txnId);
   if (slot === undefined) return NOT_GRANTED;
@@ -91,7 +93,9 @@ export function applyResolution(txn: Txn, { txnId, commits }: ResolveCommand, ru
 
 export function partStateOf(view: View, txnId: string): Reply {
   if (view.internal(COMMITTED_PREFIX + txnId) !== undefined) return integer(PART_STATES.committed);
-  return integer(view.internal(UNRESOLVED_PREFIX + txnId) === undefined ? PART_STATES.none : PART_STATES.unresolved);
+  return integer(
+    view.internal(UNRESOLVED_PREFIX + txnId) === undefined ? PART_STATES.none : PART_STATES.unresolved,
+  );
 }
 
 function applyChanges(txn: Txn, bytes: Buffer, run: RunEffect): void {

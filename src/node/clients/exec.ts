@@ -53,7 +53,9 @@ export async function execTransaction(session: ExecSession, queued: QueuedTransa
     for (const table of queued.otherTables?.get(request) ?? []) batch.push({ request, table });
   }
   const isEmpty = batch.length + queued.watched.length === 0;
-  const outcome: RouteOutcome = isEmpty ? { kind: 'done', replies: [] } : await session.slots.runAtomically(batch, queued.watched);
+  const outcome: RouteOutcome = isEmpty
+    ? { kind: 'done', replies: [] }
+    : await session.slots.runAtomically(batch, queued.watched);
   if (outcome.kind === 'rejected' && outcome.reason === 'watchConflict') return NULL_ARRAY;
   if (outcome.kind !== 'done' || outcome.replies.length < batch.length) {
     const failure = outcomeToReply(outcome);

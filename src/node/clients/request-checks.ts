@@ -343,7 +343,7 @@ function runWithDatabase(
   // The default user's rules apply to its databases, even if the command comes from the owner of another table.
   const denied = 'kind' in found ? undefined : checkPermission(client.deps, client, request, found);
   if (denied !== undefined) return denied;
-  if (transaction.isOpen) return transaction.queue(resolved.crossDatabase, MULTIPLE_SLOTS, ownTable);
+  if (transaction.isOpen) return transaction.queue(resolved.crossDatabase, undefined, ownTable);
   client.slots.run(ownTable, resolved.crossDatabase, client.withCallStats(request, respond));
   return 'resume';
 }

@@ -95,10 +95,7 @@ export class ClientSession implements Session, RequestHandler {
   ) {
     this.allowFollowerRead = isReplicaPort;
     this.connectedAtMs = deps.view.clients.env.cachedMonotonicMs();
-    this.transaction = new Transaction(
-      () => this.slots.allowsCrossSlot,
-      connection.memory.transactions,
-    );
+    this.transaction = new Transaction(() => this.slots.allowsCrossSlot, connection.memory.transactions);
     this.lastRequestAtMs = this.connectedAtMs;
     const onPermissionsChanged = (): void => {
       connection.authenticated = this.authenticated;
@@ -224,7 +221,8 @@ export class ClientSession implements Session, RequestHandler {
   runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'resume' | 'hold' {
     // PUBLISH and EXEC preserve the request order themselves, so the next request need not wait for them. The
     // exception is an EXEC that pauses the pipeline.
-    const mayStartNext = isWrite(spec) || (spec.transactionRole === 'exec' && !this.transaction.pausesPipeline);
+    const mayStartNext =
+      isWrite(spec) || (spec.transactionRole === 'exec' && !this.transaction.pausesPipeline);
     const reply =
       spec.ordering?.(argv, this) === undefined
         ? runLocal(spec, this, argv)
@@ -272,7 +270,10 @@ export class ClientSession implements Session, RequestHandler {
   /** The queue of the session's requests to slots, created on first use. */
   get queue(): Pipeline {
     const { deps, connection } = this;
-    this.lazyQueue ??= new Pipeline(new SessionQueue(deps.router, `${deps.incarnation}:${connection.id}`, this), this);
+    this.lazyQueue ??= new Pipeline(
+      new SessionQueue(deps.router, `${deps.incarnation}:${connection.id}`, this),
+      this,
+    );
     return this.lazyQueue;
   }
 

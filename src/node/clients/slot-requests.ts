@@ -20,7 +20,13 @@ import type { Pipeline } from '../routing/pipeline.js';
 import { scanRange } from '../routing/range-scan.js';
 import { MOVED, REROUTE_PAUSE_MS, type RouteOutcome } from '../routing/route.js';
 import { scanFrom } from '../routing/scan-routing.js';
-import { type Plan, planOverTables, planRequest, type SendPart, scatterGather } from '../routing/scatter-gather.js';
+import {
+  type Plan,
+  planOverTables,
+  planRequest,
+  type SendPart,
+  scatterGather,
+} from '../routing/scatter-gather.js';
 import { type PipelineClient, planUnit, Unit, type UnitCommand } from '../routing/unit.js';
 import { localSlotFilter, planClusterRequest } from './redis-cluster/cluster-plan.js';
 import type { Port, SessionDeps } from './session-deps.js';
@@ -75,10 +81,12 @@ export class SlotRequests {
     }
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) return respond(plan.redirect);
-    if (request.keys.length === 0 && spec.scripts?.kind !== 'call') return this.runKeyless([table], request, respond);
+    if (request.keys.length === 0 && spec.scripts?.kind !== 'call')
+      return this.runKeyless([table], request, respond);
     if (plan.kind === 'crossSlot' && !this.maySpanSlots(table, spec)) return respond(CROSS_SLOT);
     const unit = new Unit([{ table, request }], (outcome) => respond(outcomeToReply(outcome)));
-    if (plan.kind !== 'one' || spec.scripts !== undefined || spec.otherDatabase !== undefined) return this.add(unit);
+    if (plan.kind !== 'one' || spec.scripts !== undefined || spec.otherDatabase !== undefined)
+      return this.add(unit);
     unit.groupId = table.groups[plan.slot]!.groupId;
     unit.layout = this.deps.topology().layout;
     unit.hasTriedReadNow = triedReadNow;
@@ -145,7 +153,13 @@ export class SlotRequests {
       const attempt = (): void => {
         const table = latest(ownTable) ?? ownTable;
         if (request.spec.routing !== 'databases') this.runInSlots(table, request, onReply);
-        else this.runInTables(table, tables.flatMap((other) => latest(other) ?? []), request, onReply);
+        else
+          this.runInTables(
+            table,
+            tables.flatMap((other) => latest(other) ?? []),
+            request,
+            onReply,
+          );
       };
       attempt();
     });
@@ -156,14 +170,21 @@ export class SlotRequests {
     const coversTable = spec.policy?.request === 'all_shards' && spec.group !== 'scripting';
     const isScan = spec.routing === 'listKeys' || spec.routing === 'randomKey';
     const hasSeveralSlots = tables.length > 1 || tables[0]!.slots > 1;
-    return coversTable && !isScan && hasSeveralSlots && this.allowsCrossSlot && this.deps.topology().featureLevel >= PARTS_LEVEL;
+    return (
+      coversTable &&
+      !isScan &&
+      hasSeveralSlots &&
+      this.allowsCrossSlot &&
+      this.deps.topology().featureLevel >= PARTS_LEVEL
+    );
   }
 
   private runInSlots(table: TableInfo, request: Request, respond: OnReply): void {
     const { spec, argv } = request;
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) return respond(plan.redirect);
-    const send = (slot: number, args: Args, done: (outcome: RouteOutcome) => void): void => this.route(table, slot, spec, args, done);
+    const send = (slot: number, args: Args, done: (outcome: RouteOutcome) => void): void =>
+      this.route(table, slot, spec, args, done);
     const done = (outcome: RouteOutcome): void => respond(outcomeToReply(outcome));
     switch (plan.kind) {
       case 'one':
@@ -205,7 +226,12 @@ export class SlotRequests {
    * runs it only on the slots that it leads. If this node leads all slots of `ownTable`, no other node receives the
    * command, so this node runs it on all slots of the other tables too.
    */
-  private runInTables(ownTable: TableInfo, tables: readonly TableInfo[], request: Request, respond: OnReply): void {
+  private runInTables(
+    ownTable: TableInfo,
+    tables: readonly TableInfo[],
+    request: Request,
+    respond: OnReply,
+  ): void {
     const ownPlan = this.planRequest(ownTable, request);
     if ('redirect' in ownPlan) return respond(ownPlan.redirect);
     const coversAllSlots = ownPlan.kind === 'parts' && ownPlan.parts.length === ownTable.slots;
@@ -224,7 +250,13 @@ export class SlotRequests {
   }
 
   /** Sends a command of the current task to one slot. */
-  private route(table: TableInfo, slot: number, spec: CommandSpec, argv: Args, done: (outcome: RouteOutcome) => void): void {
+  private route(
+    table: TableInfo,
+    slot: number,
+    spec: CommandSpec,
+    argv: Args,
+    done: (outcome: RouteOutcome) => void,
+  ): void {
     const kind = isWrite(spec) ? 'write' : 'read';
     this.queue.slots.execute(table.groups[slot]!.groupId, {
       kind,
@@ -235,10 +267,16 @@ export class SlotRequests {
     });
   }
 
-  private runParts(spec: CommandSpec, plan: Plan & { kind: 'parts' }, tableOf: (part: number) => TableInfo, respond: OnReply): void {
+  private runParts(
+    spec: CommandSpec,
+    plan: Plan & { kind: 'parts' },
+    tableOf: (part: number) => TableInfo,
+    respond: OnReply,
+  ): void {
     const { env, forwarder } = this.deps.router;
     const deps = { random: env.random, scheduler: forwarder.scheduler };
-    const sendPart: SendPart = (at, argv, done) => this.route(tableOf(at), plan.parts[at]!.slot, spec, argv, done);
+    const sendPart: SendPart = (at, argv, done) =>
+      this.route(tableOf(at), plan.parts[at]!.slot, spec, argv, done);
     scatterGather(spec, plan, deps, sendPart, respond, (at) => isByRange(tableOf(at)));
   }
 }

@@ -132,11 +132,7 @@ export class Transaction {
    * Queues a command. `target` is the Raft group of its keys if the transaction is limited to one, or the error that
    * excludes it from the transaction.
    */
-  queue(
-    request: Request,
-    target: number | Reply | undefined,
-    table: TableInfo | undefined,
-  ): Reply {
+  queue(request: Request, target: number | Reply | undefined, table: TableInfo | undefined): Reply {
     if (typeof target === 'object') return this.abortWith(target);
     if (target !== undefined && target !== (this.groupId ?? target)) return this.abortWith(CROSS_SLOT);
     for (const arg of request.argv) this.bytes += arg.length;

@@ -32,11 +32,19 @@ export class TwoPhaseCommit {
       queue ??= new SessionQueue(node.router, `${node.session}:two-phase`);
       return queue;
     };
-    const isGone = (groupId: number, txnId: string): boolean => isGroupOfTxnGone(node.publishedTopology(), groupId, txnId);
+    const isGone = (groupId: number, txnId: string): boolean =>
+      isGroupOfTxnGone(node.publishedTopology(), groupId, txnId);
     const isLeader = (groupId: number): boolean => replicas.get(groupId)?.isLeader === true;
     const isInProgress = (txnId: string): boolean => this.inProgress.has(txnId);
     this.resolver = new CommitResolver(env, session, isLeader, isGone);
-    this.orphans = new OrphanLocks(replicas, replicas.trackActiveReplicas(), this.resolver, session, isInProgress, isGone);
+    this.orphans = new OrphanLocks(
+      replicas,
+      replicas.trackActiveReplicas(),
+      this.resolver,
+      session,
+      isInProgress,
+      isGone,
+    );
   }
 
   start(): void {

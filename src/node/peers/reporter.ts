@@ -8,12 +8,12 @@ import type { NodeReport, PlacementClient, ReplicaReport } from '../../cluster/t
 import { type Env, every, type Timer } from '../../runtime/env.js';
 import { formatInterval } from '../../slot/model/position.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import { findUnresolvedTables } from '../mixed-cluster/dropping-tables.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import type { Replicas } from '../replicas/replicas.js';
 import { toReportedConfiguration } from '../topology/members.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { findUnresolvedTables } from '../mixed-cluster/dropping-tables.js';
 import type { HealthMonitor } from './health-monitor.js';
 import { type SlotSize, SlotSizes } from './slot-sizes.js';
 

@@ -34,7 +34,12 @@ import type { RetiredLogs } from './retired-logs.js';
  * (`node/txn/dist-txn-manager.ts`).
  */
 export interface DistTxnDriver {
-  execute(groupId: number, request: SlotRequest<Reply, Payload>, distTxn: DistTxn, expectedTerm: number): void;
+  execute(
+    groupId: number,
+    request: SlotRequest<Reply, Payload>,
+    distTxn: DistTxn,
+    expectedTerm: number,
+  ): void;
   checkTxnStatus(groupId: number, request: SlotRequest<Reply>, txnId: string, expectedTerm: number): void;
 }
 

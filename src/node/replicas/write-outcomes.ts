@@ -72,12 +72,22 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
       // A two-phase commit fails if its transaction has lost its locks. The transaction has then had no effect.
       if (body.kind === 'step' && own[0]!.kind === 'error') continue;
       const write = { id, logPosition, replies: precomputed?.map(toRawReply) ?? own };
-      if (body.kind !== 'step' || body.command.kind !== 'part' || isOnlyPart(body.command)) this.retain(write);
-      else this.unresolved.getOrInsertComputed(groupId, () => new Map()).getOrInsert(body.command.txnId, []).push(write);
+      if (body.kind !== 'step' || body.command.kind !== 'part' || isOnlyPart(body.command))
+        this.retain(write);
+      else
+        this.unresolved
+          .getOrInsertComputed(groupId, () => new Map())
+          .getOrInsert(body.command.txnId, [])
+          .push(write);
     }
     entry.bodies.forEach((body, at) => {
       const reply = replies[at]![0];
-      if (body.kind === 'step' && body.command.kind === 'resolve' && reply?.kind === 'integer' && reply.value === 1)
+      if (
+        body.kind === 'step' &&
+        body.command.kind === 'resolve' &&
+        reply?.kind === 'integer' &&
+        reply.value === 1
+      )
         this.onResolved(groupId, body.command);
     });
     if (this.retained.originCount > ORIGINS_MAX) this.startOver();
@@ -98,8 +108,11 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
   private findUnresolved(slot: NodeSlot | undefined, origin: number): ReadonlySet<number> {
     const parts = slot && this.unresolved.get(slot.descriptor.groupId);
     // A snapshot may have resolved a part.
-    for (const txnId of parts?.keys() ?? []) if (!slot!.state.locks.hasLockHolder(txnId)) parts!.delete(txnId);
-    return new Set([...(parts?.values() ?? [])].flat().flatMap(({ id }) => (id.origin === origin ? id.sequence : [])));
+    for (const txnId of parts?.keys() ?? [])
+      if (!slot!.state.locks.hasLockHolder(txnId)) parts!.delete(txnId);
+    return new Set(
+      [...(parts?.values() ?? [])].flat().flatMap(({ id }) => (id.origin === origin ? id.sequence : [])),
+    );
   }
 
   /** Keeps a rejection that the client will see, so that its session's next write takes it into the log. */
@@ -122,7 +135,10 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
     // This node will never learn the outcome of an unresolved part.
     const hasUnresolved = (this.unresolved.get(slot.descriptor.groupId)?.size ?? 0) > 0;
     this.unresolved.delete(slot.descriptor.groupId);
-    this.closed.set(slot.descriptor.groupId, hasUnresolved ? { ...range, after: slot.appliedPosition } : range);
+    this.closed.set(
+      slot.descriptor.groupId,
+      hasUnresolved ? { ...range, after: slot.appliedPosition } : range,
+    );
     if (this.closed.size > CLOSED_REPLICAS_MAX) this.closed.delete(this.closed.keys().next().value!);
   }
 

@@ -90,7 +90,8 @@ function decodeDistTxn(encoded: readonly Argv[], sizes: Buffer | undefined): Dis
   }
   if (sizes === undefined) return { kind: 'distTxn', watched, commands };
   const unitSizes = decodeList(new ByteReader(sizes), (input) => input.varint());
-  if (sumOf(unitSizes, (size) => size) !== commands.length) throw new FormatError('the units of a pipeline do not match its commands');
+  if (sumOf(unitSizes, (size) => size) !== commands.length)
+    throw new FormatError('the units of a pipeline do not match its commands');
   return { kind: 'distTxn', watched, commands, unitSizes };
 }
 

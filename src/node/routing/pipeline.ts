@@ -105,7 +105,11 @@ export class Pipeline {
   private readonly advance = (): void => {
     if (this.isAdvancing) return;
     this.isAdvancing = true;
-    for (let next = this.waiting.first; next !== undefined && this.moved.length === 0; next = this.waiting.first) {
+    for (
+      let next = this.waiting.first;
+      next !== undefined && this.moved.length === 0;
+      next = this.waiting.first
+    ) {
       const groupId = typeof next === 'function' ? undefined : this.replan(next).groupId;
       if (this.inFlight > 0 && (groupId === undefined || groupId !== this.groupId)) break;
       if (typeof next === 'function') this.startTask(this.waiting.shift() as Task);
@@ -141,7 +145,11 @@ export class Pipeline {
     while (isBatchable(first) && bytes < BATCH_BYTES_TARGET) {
       const next = this.waiting.at(count);
       if (next === undefined || typeof next === 'function' || !isBatchable(next)) break;
-      if (next.commands[0]!.table.tableId !== first.commands[0]!.table.tableId || this.hasFailedSlot(this.replan(next))) break;
+      if (
+        next.commands[0]!.table.tableId !== first.commands[0]!.table.tableId ||
+        this.hasFailedSlot(this.replan(next))
+      )
+        break;
       bytes += sizeOf(next);
       if (bytes > 2 * BATCH_BYTES_TARGET) break;
       isOneSlot &&= next.groupId === first.groupId;
@@ -166,7 +174,8 @@ export class Pipeline {
     const outcome = await sendDistTxn(this.slots, units, this.client, isPatient);
     if (units.length === 1) return this.complete(units[0]!, outcome);
     if (outcome.kind === 'unknown') {
-      for (const unit of units) this.complete(unit, unit.kind === 'read' ? { kind: 'rejected', reason: 'timeout' } : outcome);
+      for (const unit of units)
+        this.complete(unit, unit.kind === 'read' ? { kind: 'rejected', reason: 'timeout' } : outcome);
       return;
     }
     const replies = outcome.kind === 'done' ? outcome.replies : [];
@@ -177,7 +186,8 @@ export class Pipeline {
       const unit = units[count]!;
       this.complete(unit, { kind: 'done', replies: replies.slice(at, (at += unit.commands.length)) });
     }
-    const isTransient = outcome.kind === 'rejected' && (outcome.reason === 'timeout' || outcome.reason === 'noLeader');
+    const isTransient =
+      outcome.kind === 'rejected' && (outcome.reason === 'timeout' || outcome.reason === 'noLeader');
     if (count === 0) for (const unit of isTransient ? units.slice(0, 1) : units) unit.isAlone = true;
     this.putBack(units.slice(count));
   }
@@ -204,14 +214,17 @@ export class Pipeline {
     if (outcome.kind !== 'rejected') {
       // In a mixed cluster, a script is logged if its table has one slot.
       const reply = outcome.kind === 'done' ? outcome.replies[0] : undefined;
-      const needsTxn = reply?.kind === 'error' && reply.why === 'foreignKeys' && unit.kind === 'write' && !unit.isAtomic;
+      const needsTxn =
+        reply?.kind === 'error' && reply.why === 'foreignKeys' && unit.kind === 'write' && !unit.isAtomic;
       unit.needsTxn ||= needsTxn && !this.client.isConfined;
       return unit.needsTxn;
     }
     if (outcome.reason !== 'moved') return false;
     const { env, settings, node } = this.router;
     unit.rerouteUntilMs ??= env.monotonicMs() + settings.noLeaderTimeoutMs;
-    const hasTables = unit.commands.every(({ table }) => node.topology().tableById(table.tableId) !== undefined);
+    const hasTables = unit.commands.every(
+      ({ table }) => node.topology().tableById(table.tableId) !== undefined,
+    );
     return hasTables && env.monotonicMs() < unit.rerouteUntilMs;
   }
 
@@ -242,7 +255,8 @@ export class Pipeline {
   }
 
   private onUnavailable({ sequence, groupId }: Unit, outcome: RouteOutcome): void {
-    if (sequence > this.impatientUpTo) [this.impatientUpTo, this.failedSlots] = [this.lastSequence, undefined];
+    if (sequence > this.impatientUpTo)
+      [this.impatientUpTo, this.failedSlots] = [this.lastSequence, undefined];
     // A timeout may be due to one locked key.
     if (groupId === undefined || outcome.kind !== 'rejected' || outcome.reason !== 'noLeader') return;
     this.failedSlots ??= new Map();

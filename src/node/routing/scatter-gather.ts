@@ -52,7 +52,8 @@ export function planRequest(request: Request, table: TableSlots): Plan {
   if (keys.length === 0) return planWithoutKeys(request, table);
   const first = slotOfKey(table, keys[0]!);
   if (keys.length === 1 && spec.keyPatterns === undefined) return { kind: 'one', slot: first };
-  const isOneSlot = keys.every((key) => slotOfKey(table, key) === first) && undeclaredKeysAreInSlot(request, first, table);
+  const isOneSlot =
+    keys.every((key) => slotOfKey(table, key) === first) && undeclaredKeysAreInSlot(request, first, table);
   return isOneSlot ? { kind: 'one', slot: first } : { kind: 'crossSlot' };
 }
 

@@ -41,7 +41,8 @@ export async function sendDistTxn(
     const outcome = await sendToSlot(queue, chooseAnchor(queue.router, commands, distTxn), kind, distTxn);
     if (outcome.kind !== 'rejected') return distTxn.unitSizes ? { ...outcome, isPrefix: true } : outcome;
     // A WATCH token is valid only in the slot that issued it, so keys that have moved count as modified.
-    if (outcome.reason === 'moved' && distTxn.watched.length > 0) return { kind: 'rejected', reason: 'watchConflict' };
+    if (outcome.reason === 'moved' && distTxn.watched.length > 0)
+      return { kind: 'rejected', reason: 'watchConflict' };
     const hasTables = commands.every(({ table }) => node.topology().tableById(table.tableId) !== undefined);
     const mayRetry = outcome.reason === 'moved' || (outcome.reason === 'timeout' && isPatient);
     if (!mayRetry || !hasTables || env.monotonicMs() >= deadlineMs) return outcome;
@@ -49,10 +50,19 @@ export async function sendDistTxn(
   }
 }
 
-function toTableCommand({ table, request: { spec, argv } }: UnitCommand, client: PipelineClient, hasParts: boolean): TableCommand {
+function toTableCommand(
+  { table, request: { spec, argv } }: UnitCommand,
+  client: PipelineClient,
+  hasParts: boolean,
+): TableCommand {
   const { tableId } = table;
   if (spec.scripts === undefined) return { tableId, argv };
-  return { tableId, argv, user: client.scriptUser(spec, table), flags: client.isConfined && hasParts ? ONE_SLOT : undefined };
+  return {
+    tableId,
+    argv,
+    user: client.scriptUser(spec, table),
+    flags: client.isConfined && hasParts ? ONE_SLOT : undefined,
+  };
 }
 
 /**
@@ -60,7 +70,11 @@ function toTableCommand({ table, request: { spec, argv } }: UnitCommand, client:
  * declares keys in just one. Any other transaction goes to the node that leads the table's first available slot, where it can
  * share a batch with those that it would otherwise compete with.
  */
-function chooseAnchor({ node, leaders }: Router, commands: readonly UnitCommand[], { watched }: DistTxn): number {
+function chooseAnchor(
+  { node, leaders }: Router,
+  commands: readonly UnitCommand[],
+  { watched }: DistTxn,
+): number {
   // Scripts and functions are looked up in the anchor. Only a quorum table can hide a failover.
   const main =
     commands.find(({ request }) => request.spec.group === 'scripting') ??

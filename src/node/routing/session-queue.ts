@@ -35,7 +35,15 @@ import { type Payload, withNoTouch } from './payload.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
 import { SessionWrites } from './session-writes.js';
-import { endLoggedRead, isIdle, markRetry, QueuedRequest, queueRetries, SlotQueue, takeFromQueue } from './slot-queue.js';
+import {
+  endLoggedRead,
+  isIdle,
+  markRetry,
+  QueuedRequest,
+  queueRetries,
+  SlotQueue,
+  takeFromQueue,
+} from './slot-queue.js';
 import { trackingSessionName } from './wire.js';
 
 /** A session that has this many slot queues drops the idle ones before it creates another. */
@@ -106,7 +114,14 @@ export class SessionQueue {
     const source = this.client?.noTouch ? { ...original, body: withNoTouch(original.body) } : original;
     const slotQueue = this.slotQueues.get(groupId) ?? this.addSlotQueue(groupId);
     if (isIdle(slotQueue)) slotQueue.movedAt = Number.POSITIVE_INFINITY;
-    const request = new QueuedRequest(this, slotQueue, ++this.sequence, this.name, this.trackingNodeId, source);
+    const request = new QueuedRequest(
+      this,
+      slotQueue,
+      ++this.sequence,
+      this.name,
+      this.trackingNodeId,
+      source,
+    );
     request.trace = this.router.tracer?.traceSlotRequest(groupId);
     slotQueue.requests.push(request);
     this.advance(slotQueue);
@@ -201,7 +216,10 @@ export class SessionQueue {
 
   onAttemptOutcome(request: QueuedRequest, outcome: ForwardOutcome): void {
     const { slotQueue, state, sequence } = request;
-    invariant(state === 'sent' && request.earlyOutcome === undefined, 'a request attempt completed twice', { state, sequence });
+    invariant(state === 'sent' && request.earlyOutcome === undefined, 'a request attempt completed twice', {
+      state,
+      sequence,
+    });
     if (request.kind === 'write' || request.body.kind === 'step') return this.settle(request, outcome);
     const { unanswered } = slotQueue;
     request.earlyOutcome = outcome;
@@ -234,7 +252,9 @@ export class SessionQueue {
     // A read that has overtaken an earlier request must run again after it.
     const [first] = slotQueue.requests;
     const hasOvertaken =
-      isRead && outcome.kind === 'done' && (sequence > slotQueue.movedAt || (first?.state === 'retry' && first.sequence < sequence));
+      isRead &&
+      outcome.kind === 'done' &&
+      (sequence > slotQueue.movedAt || (first?.state === 'retry' && first.sequence < sequence));
     if (hasOvertaken || mustRetryAsRead || this.mayRetry(request, outcome)) markRetry(slotQueue, request);
     else if (outcome.kind !== 'rejected') slotQueue.executed = Math.max(slotQueue.executed, sequence);
     const isFinal = request.state === 'sent';
@@ -308,7 +328,11 @@ export class SessionQueue {
     request.transitionTo('completed');
     if (outcome.kind === 'done' && outcome.logPosition !== undefined && this.client !== undefined) {
       const { groupId } = request;
-      this.writes.add(groupId, this.router.forwarder.cluster.topology().locate(groupId)?.table, outcome.logPosition);
+      this.writes.add(
+        groupId,
+        this.router.forwarder.cluster.topology().locate(groupId)?.table,
+        outcome.logPosition,
+      );
     }
     request.trace?.ended(outcome.kind);
     request.source.done(outcome, request.isInterrupted ? undefined : request.leader);

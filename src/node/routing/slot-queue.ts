@@ -195,7 +195,9 @@ export function endLoggedRead(
  */
 export function queueRetries(slotQueue: SlotQueue): readonly QueuedRequest[] {
   const retries = takeFromQueue(slotQueue, ({ state }) => state === 'retry').sort(bySequence);
-  const inOrder = retries.filter(({ sequence, body }) => sequence > slotQueue.executed || body.kind === 'step');
+  const inOrder = retries.filter(
+    ({ sequence, body }) => sequence > slotQueue.executed || body.kind === 'step',
+  );
   for (const request of inOrder) request.transitionTo('queued');
   slotQueue.requests = [...inOrder, ...slotQueue.requests];
   return retries.filter(({ state }) => state === 'retry');

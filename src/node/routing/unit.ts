@@ -55,7 +55,8 @@ export class Unit {
     readonly watched = NO_WATCHES,
   ) {
     // Watched keys are checked in log order, so a transaction with WATCH is a write even if it only reads.
-    this.kind = watched.length > 0 || commands.some(({ request }) => isWrite(request.spec)) ? 'write' : 'read';
+    this.kind =
+      watched.length > 0 || commands.some(({ request }) => isWrite(request.spec)) ? 'write' : 'read';
   }
 }
 
@@ -63,17 +64,25 @@ export class Unit {
 export function planUnit(unit: Unit, topology: Topology, client: PipelineClient): Unit {
   unit.layout = topology.layout;
   unit.hasTriedReadNow = false;
-  unit.commands = unit.commands.map(({ table, request }) => ({ table: topology.tableById(table.tableId) ?? table, request }));
+  unit.commands = unit.commands.map(({ table, request }) => ({
+    table: topology.tableById(table.tableId) ?? table,
+    request,
+  }));
   const groupIds = new Set<number | undefined>(unit.watched.map(({ groupId }) => groupId));
   for (const command of unit.commands) groupIds.add(groupOfCommand(command, topology, client));
   unit.groupId = groupIds.size === 1 && !unit.needsTxn ? groupIds.values().next().value : undefined;
   return unit;
 }
 
-function groupOfCommand({ table, request }: UnitCommand, { featureLevel }: Topology, client: PipelineClient): number | undefined {
+function groupOfCommand(
+  { table, request }: UnitCommand,
+  { featureLevel }: Topology,
+  client: PipelineClient,
+): number | undefined {
   if (keyInOtherDatabase(request.argv) !== undefined) return undefined;
   // In a mixed cluster, a transaction takes several rounds, so a script is logged if it cannot need other slots.
-  const mayLogScript = featureLevel < PARTS_LEVEL && (client.isConfined || (table.slots === 1 && table.starts === undefined));
+  const mayLogScript =
+    featureLevel < PARTS_LEVEL && (client.isConfined || (table.slots === 1 && table.starts === undefined));
   if (request.spec.scripts?.kind === 'call' && !mayLogScript) return undefined;
   if (table.slots === 1) return table.groups[0]!.groupId;
   const plan = planRequest(request, table);
@@ -85,8 +94,13 @@ export function slotRequestOf(unit: Unit, client: PipelineClient, done: RouteReq
   const { commands, kind, isAtomic, watched } = unit;
   const [first] = commands;
   const hasScript = commands.some(({ request }) => request.spec.scripts !== undefined);
-  const users = hasScript ? commands.map(({ table, request }) => client.scriptUser(request.spec, table)) : undefined;
-  let body: CommandBatch = { kind: isAtomic ? 'atomic' : 'pipelined', commands: commands.map(({ request }) => request.argv) };
+  const users = hasScript
+    ? commands.map(({ table, request }) => client.scriptUser(request.spec, table))
+    : undefined;
+  let body: CommandBatch = {
+    kind: isAtomic ? 'atomic' : 'pipelined',
+    commands: commands.map(({ request }) => request.argv),
+  };
   if (users?.some((user) => user !== undefined)) body = { ...body, users };
   if (watched.length > 0) body = { ...body, watched };
   return {

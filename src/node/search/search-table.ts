@@ -7,8 +7,8 @@ import type { SearchTable } from '../../search/coordinator.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import { outcomeToReply, TABLE_DROPPED } from '../routing/error-replies.js';
-import { REROUTE_PAUSE_MS } from '../routing/route.js';
 import type { Pipeline } from '../routing/pipeline.js';
+import { REROUTE_PAUSE_MS } from '../routing/route.js';
 import { sendToSlot } from '../routing/session-queue.js';
 import type { TopologyView } from '../topology/topology-view.js';
 

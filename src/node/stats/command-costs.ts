@@ -17,7 +17,12 @@ import { encodedBytes } from '../../resp/byte-counter.js';
 import { OK, type Reply } from '../../resp/reply.js';
 import type { Env } from '../../runtime/env.js';
 import { type ScriptCallObserver, scriptCalls } from '../../scripting/call-observer.js';
-import { type InternalCommand, isOnlyPart, keysOfInternalCommand, weightOfInternalCommand } from '../../slot/model/internal-commands.js';
+import {
+  type InternalCommand,
+  isOnlyPart,
+  keysOfInternalCommand,
+  weightOfInternalCommand,
+} from '../../slot/model/internal-commands.js';
 import type { Outcome, StateMachine } from '../../slot/model/state-machine.js';
 import { requestBytes } from './client-info.js';
 import { LoadSplitSampler } from './load-split-sampler.js';
@@ -121,7 +126,10 @@ export class CommandCosts {
       const runWatched = (): Result => (this.isWatched ? this.measure(scope, argv, run, getReply) : run());
       return runSampled(sampler, () => stateMachine.keys(argv), runWatched);
     };
-    const runWrite = <Result extends Outcome<Reply> | Promise<Outcome<Reply>>>(argv: Args, run: () => Result): Result => {
+    const runWrite = <Result extends Outcome<Reply> | Promise<Outcome<Reply>>>(
+      argv: Args,
+      run: () => Result,
+    ): Result => {
       count.runs++;
       this.env.jobs.onClientWork();
       scriptCalls.observer = watcher;
@@ -129,13 +137,16 @@ export class CommandCosts {
       const isSampled = this.isSampling && sampler.beginCommand();
       if (!isSampled && !this.isWatched) return run();
       // A script that is suspended is measured only until then.
-      return runMeasured(isSampled, argv, run, (outcome) => (outcome instanceof Promise ? OK : outcome.reply));
+      return runMeasured(isSampled, argv, run, (outcome) =>
+        outcome instanceof Promise ? OK : outcome.reply,
+      );
     };
     const runInternalCommand = (command: InternalCommand, run: () => Reply): Reply => {
       count.runs++;
       if (command.kind === 'lock' || command.kind === 'readKeys') count.crossSlotRuns++;
       // A batch stands for all the commands whose changes it has.
-      if (command.kind === 'part' && !isOnlyPart(command)) count.crossSlotRuns += weightOfInternalCommand(command);
+      if (command.kind === 'part' && !isOnlyPart(command))
+        count.crossSlotRuns += weightOfInternalCommand(command);
       if (!this.isSampling || !scope.isLeader() || !sampler.beginCommand()) return run();
       return runSampled(sampler, () => keysOfInternalCommand(command), run);
     };

@@ -33,7 +33,9 @@ export function buildChanges(
   for (const txn of txns) {
     const { isCleared: clears, dropsIndexes, changedInternals: internals, reads, readsWholeTable } = txn;
     const bySlot = divideBySlot(txn, logsEffects);
-    const groupIds = readsWholeTable ? txn.table.groups.map(({ groupId }) => groupId) : new Set([...reads.keys(), ...bySlot.keys()]);
+    const groupIds = readsWholeTable
+      ? txn.table.groups.map(({ groupId }) => groupId)
+      : new Set([...reads.keys(), ...bySlot.keys()]);
     for (const groupId of groupIds) {
       const { records, generations, effects } = bySlot.get(groupId) ?? emptyChanges();
       const writeSet = encodeWriteSet({ records, generations, dropsIndexes }, bytesMax);
@@ -43,7 +45,15 @@ export function buildChanges(
       all.set(groupId, { timeMs, clears, writeSet, effects, readKeys, internals, notices: [] });
     }
   }
-  const nothing = { timeMs, clears: false, writeSet: NO_CHANGES, effects: [], readKeys: [], internals: [], notices: [] };
+  const nothing = {
+    timeMs,
+    clears: false,
+    writeSet: NO_CHANGES,
+    effects: [],
+    readKeys: [],
+    internals: [],
+    notices: [],
+  };
   for (const groupId of required) all.getOrInsert(groupId, nothing);
   return all;
 }

@@ -13,7 +13,10 @@ const BYTES_MAX = 1 << 20;
 const ENTRY_SHARE_MAX = 1 / 8;
 
 export function commitReplies(
-  results: readonly { readonly txn: { readonly writeId: WriteId | undefined }; readonly replies: readonly Reply[] }[],
+  results: readonly {
+    readonly txn: { readonly writeId: WriteId | undefined };
+    readonly replies: readonly Reply[];
+  }[],
   proposalBytesMax: number,
 ): readonly PrecomputedReplies[] {
   let bytesLeft = Math.min(BYTES_MAX, proposalBytesMax * ENTRY_SHARE_MAX);

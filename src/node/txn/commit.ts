@@ -24,7 +24,12 @@ export type SendToParticipant = (
   receipts?: readonly PrecomputedReplies[],
 ) => Promise<RouteOutcome>;
 
-export function commitParts(node: TxnNode, txnId: string, parts: readonly Part[], send: SendToParticipant): Promise<CommitOutcome> {
+export function commitParts(
+  node: TxnNode,
+  txnId: string,
+  parts: readonly Part[],
+  send: SendToParticipant,
+): Promise<CommitOutcome> {
   const groupIds = parts.map(({ groupId }) => groupId);
   const encoded = parts.map(({ changes }) => encodeChanges(changes));
   const bytesMax = node.proposalBytesMax - ENTRY_OVERHEAD_BYTES - 5 * groupIds.length;
@@ -60,11 +65,15 @@ export function commitParts(node: TxnNode, txnId: string, parts: readonly Part[]
   if (parts.length > 1)
     outcomes.resolutionListeners.set(txnId, (commits) =>
       // This is called in the middle of applying an entry.
-      queueMicrotask(() => decide(commits ? { kind: 'committed', positions } : { kind: 'aborted', reason: 'timeout' })),
+      queueMicrotask(() =>
+        decide(commits ? { kind: 'committed', positions } : { kind: 'aborted', reason: 'timeout' }),
+      ),
     );
   parts.forEach(({ groupId, receipts }, at) => {
     const part = { kind: 'part', txnId, groupIds, changes: encoded[at]! } as const;
-    void send(groupId, part, receipts.length > 0 ? receipts : undefined).then((outcome) => onOutcome(groupId, outcome));
+    void send(groupId, part, receipts.length > 0 ? receipts : undefined).then((outcome) =>
+      onOutcome(groupId, outcome),
+    );
   });
   return promise;
 }

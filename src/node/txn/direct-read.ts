@@ -12,7 +12,14 @@ import type { TableCommand } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { Execution, type ExecutionDeps } from './execution.js';
 import { confirmLeaders, LocalParticipant } from './local-participant.js';
-import { AttemptLost, Blocked, type DeclaredKeys, type Participant, type Participants, Refused } from './participant.js';
+import {
+  AttemptLost,
+  Blocked,
+  type DeclaredKeys,
+  type Participant,
+  type Participants,
+  Refused,
+} from './participant.js';
 import { collectKeys, type PendingTxn, ReplyBudget } from './pending-txn.js';
 
 /** A pipeline loads the keys of this many units together. */
@@ -26,7 +33,11 @@ export type ReadResult =
   /** `writes` means that a script has tried to change something. */
   | { readonly kind: 'needsGrants' | 'writes' };
 
-export async function readDirectly(deps: ExecutionDeps, replicas: Replicas, txn: PendingTxn): Promise<ReadResult> {
+export async function readDirectly(
+  deps: ExecutionDeps,
+  replicas: Replicas,
+  txn: PendingTxn,
+): Promise<ReadResult> {
   const slots = new ReadableSlots(replicas, deps.topology);
   const execution = new Execution(deps, slots, 0, true);
   const replies: Reply[] = [];
@@ -37,7 +48,8 @@ export async function readDirectly(deps: ExecutionDeps, replicas: Replicas, txn:
     for (const [at, unit] of txn.units.entries()) {
       if (at > 0 && budget.isSpent(replies)) break;
       if (at > 0 && isLoopBudgetSpent(deps.env)) await yieldToEventLoop(deps.env);
-      const loading = at % PRELOADED_UNITS === 0 && slots.preload(deps, txn.units.slice(at, at + PRELOADED_UNITS));
+      const loading =
+        at % PRELOADED_UNITS === 0 && slots.preload(deps, txn.units.slice(at, at + PRELOADED_UNITS));
       if (loading) await loading;
       for (let loads = 0, fault = tryUnit(execution, unit, txn, replies); fault !== undefined; loads++) {
         if (fault instanceof Promise) await fault.then(() => Promise.reject(new Blocked()));
@@ -52,7 +64,8 @@ export async function readDirectly(deps: ExecutionDeps, replicas: Replicas, txn:
     return { kind: 'done', replies, slotCount: slots.count };
   } catch (error) {
     if (error instanceof Refused) return { kind: 'refused', reason: error.reason };
-    if (error instanceof PageFault) return { kind: error.needs[0]!.kind === 'log' ? 'writes' : 'needsGrants' };
+    if (error instanceof PageFault)
+      return { kind: error.needs[0]!.kind === 'log' ? 'writes' : 'needsGrants' };
     if (error instanceof Blocked || error instanceof AttemptLost) return { kind: 'needsGrants' };
     throw error;
   } finally {
@@ -61,7 +74,12 @@ export async function readDirectly(deps: ExecutionDeps, replicas: Replicas, txn:
 }
 
 /** Returns what has interrupted the unit, if anything. After a promise, its replies are of no use. */
-function tryUnit(execution: Execution, unit: readonly TableCommand[], txn: PendingTxn, replies: Reply[]): PageFault | Promise<unknown> | undefined {
+function tryUnit(
+  execution: Execution,
+  unit: readonly TableCommand[],
+  txn: PendingTxn,
+  replies: Reply[],
+): PageFault | Promise<unknown> | undefined {
   execution.nowMs = txn.anchor.clock.coarseNowMs();
   try {
     const result = execution.run(unit, txn, replies);
@@ -93,17 +111,26 @@ class ReadableSlots implements Participants {
     if (!slot.mayRead() || !slot.admission.hasAppliedVisibleWrites()) return undefined;
     if (known !== undefined) return known.isCurrent ? known : undefined;
     const { ownership } = slot.state;
-    if (ownership.mergeTarget !== undefined || !isExpectedRange(ownership, this.topology.expectedRange(groupId))) return undefined;
+    if (
+      ownership.mergeTarget !== undefined ||
+      !isExpectedRange(ownership, this.topology.expectedRange(groupId))
+    )
+      return undefined;
     return this.used.getOrInsert(groupId, new LocalParticipant(slot, true));
   }
 
   preload({ stateMachine }: ExecutionDeps, units: PendingTxn['units']): Promise<unknown> | undefined {
     if (units.length === 1) return undefined;
     const { groups } = this.topology.tableById(units[0]![0]!.tableId)!;
-    if (groups.length <= units.length && groups.every(({ groupId }) => this.replicas.get(groupId)?.state.isFullyCached)) return undefined;
+    if (
+      groups.length <= units.length &&
+      groups.every(({ groupId }) => this.replicas.get(groupId)?.state.isFullyCached)
+    )
+      return undefined;
     const wanted = new Map<number, DeclaredKeys>();
     for (const unit of units)
-      if (unit.length === 1 && unit[0]!.argv.length <= PRELOADED_UNITS) collectKeys(wanted, unit, this.topology, stateMachine);
+      if (unit.length === 1 && unit[0]!.argv.length <= PRELOADED_UNITS)
+        collectKeys(wanted, unit, this.topology, stateMachine);
     this.release();
     const loads = [...wanted].flatMap(([groupId, keys]) => this.find(groupId)?.preload(keys) ?? []);
     return loads.length === 0 ? undefined : Promise.all(loads);

@@ -12,7 +12,11 @@ import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env
 import { type Random, seededRandom } from '../../runtime/random.js';
 import { hasFlag, ONE_SLOT } from '../../slot/model/call-flags.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
-import { announceAndWait, stallMsOfArguments, stallMsOfRead } from '../../slot/model/long-running-commands.js';
+import {
+  announceAndWait,
+  stallMsOfArguments,
+  stallMsOfRead,
+} from '../../slot/model/long-running-commands.js';
 import type { Outcome, StateMachine, Suspension } from '../../slot/model/state-machine.js';
 import { groupIdAt, groupIdOfKey } from '../../slot/model/table-layout.js';
 import { PageFault, type PageNeed, type Savepoint, type WriteContext } from '../../slot/model/txn.js';
@@ -67,7 +71,11 @@ export class Execution implements Suspension {
       this.draws ??= seededRandom(this.seed);
       return this.draws;
     };
-    this.random = { u32: () => next().u32(), float: () => next().float(), below: (bound) => next().below(bound) };
+    this.random = {
+      u32: () => next().u32(),
+      float: () => next().float(),
+      below: (bound) => next().below(bound),
+    };
   }
 
   /** Returns true if no watched key has changed or expired. */
@@ -118,12 +126,22 @@ export class Execution implements Suspension {
       if (result instanceof Promise) return this.finishUnit(result, at, unit, replies);
       replies.push(result);
       if (at + 1 < unit.length && !this.isReadOnly && this.shouldYield())
-        return this.finishUnit(this.yield().then(() => replies.pop()!), at, unit, replies);
+        return this.finishUnit(
+          this.yield().then(() => replies.pop()!),
+          at,
+          unit,
+          replies,
+        );
     }
     return undefined;
   }
 
-  private async finishUnit(pending: Promise<Reply>, at: number, unit: readonly TableCommand[], replies: Reply[]): Promise<void> {
+  private async finishUnit(
+    pending: Promise<Reply>,
+    at: number,
+    unit: readonly TableCommand[],
+    replies: Reply[],
+  ): Promise<void> {
     const reply = await pending;
     replies.push(reply);
     for (const command of unit.slice(at + 1)) {
@@ -163,7 +181,10 @@ export class Execution implements Suspension {
     }
   }
 
-  private apply(txn: TableTxn, { argv, user, flags }: TableCommand): Outcome<Reply> | Promise<Outcome<Reply>> {
+  private apply(
+    txn: TableTxn,
+    { argv, user, flags }: TableCommand,
+  ): Outcome<Reply> | Promise<Outcome<Reply>> {
     const { topology } = this.deps;
     const { anchor, trackingNodeId } = this.source;
     const spec = lookupCommand(argv);
@@ -171,13 +192,21 @@ export class Execution implements Suspension {
     const groupId = keys.length === 0 ? anchor.descriptor.groupId : groupIdOfKey(txn.table, keys[0]!);
     const isInOneSlot = keys.length === 1 || txn.table.slots === 1 || hasFlag({ flags }, ONE_SLOT);
     const slot = isInOneSlot ? this.participants.find(groupId)?.slot : undefined;
-    const stateMachine = slot?.descriptor.tableId === txn.table.tableId ? slot.stateMachine : this.deps.stateMachine;
+    const stateMachine =
+      slot?.descriptor.tableId === txn.table.tableId ? slot.stateMachine : this.deps.stateMachine;
     const isReadCommand = spec !== undefined && isRead(spec);
     txn.confinedTo = hasFlag({ flags }, ONE_SLOT) ? groupId : undefined;
     txn.nowMs = this.nowMs;
     txn.startCommand();
     const { hits, misses } = txn;
-    const ctx: WriteContext = { nowMs: this.nowMs, index: 0, featureLevel: topology.featureLevel, random: this.random, user, flags };
+    const ctx: WriteContext = {
+      nowMs: this.nowMs,
+      index: 0,
+      featureLevel: topology.featureLevel,
+      random: this.random,
+      user,
+      flags,
+    };
     const outcome = stateMachine.applySuspendable!(txn, argv, ctx, this);
     if (isReadCommand) {
       anchor.shared.stats.keysFound += txn.hits - hits;
@@ -230,7 +259,8 @@ export class Execution implements Suspension {
       txn.progress.announcedEntries = 2 * first.entries;
       return this.announce(stallMsOfRead(first.entries));
     }
-    if (first.kind === 'clock' || first.kind === 'log') throw this.isReadOnly ? new Blocked() : new AttemptLost();
+    if (first.kind === 'clock' || first.kind === 'log')
+      throw this.isReadOnly ? new Blocked() : new AttemptLost();
     const isWholeTable = first.kind === 'range' && first.scanRange.count === 0;
     const byGroup = isWholeTable
       ? new Map(table.groups.map(({ groupId }) => [groupId, fault.needs]))
@@ -253,7 +283,8 @@ export class Execution implements Suspension {
     // A script that has missed one key only guesses the others.
     for (const [at, result] of results.entries()) {
       if (result.status === 'fulfilled') continue;
-      const isOfGuess = at > 0 && !isWholeTable && (result.reason instanceof Blocked || result.reason instanceof Refused);
+      const isOfGuess =
+        at > 0 && !isWholeTable && (result.reason instanceof Blocked || result.reason instanceof Refused);
       if (!isOfGuess) throw result.reason;
     }
   }

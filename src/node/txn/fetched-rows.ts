@@ -86,7 +86,10 @@ export abstract class FetchedRows {
   protected addNames(range: ScanRange, keys: readonly Omit<ScanEntry, 'position'>[], next: Reply): void {
     const rows = keys.map((entry) => {
       this.budget.spend(entry.key.length);
-      return { ...entry, position: this.isByRange ? toKeyName(entry.key) : hashPosition(keyHashesOf(entry.key)) };
+      return {
+        ...entry,
+        position: this.isByRange ? toKeyName(entry.key) : hashPosition(keyHashesOf(entry.key)),
+      };
     });
     const text = next.kind === 'bulk' ? next.bytes.toString('latin1') : undefined;
     const end = this.isByRange || text === undefined ? text : Number(text);

@@ -15,7 +15,15 @@ import type { TopologyView } from '../topology/topology-view.js';
 import { commitParts } from './commit.js';
 import { FetchBudget } from './fetched-rows.js';
 import { confirmLeaders, LocalParticipant } from './local-participant.js';
-import { AttemptLost, Blocked, type CommitOutcome, type DeclaredKeys, type Part, type Participant, type Participants } from './participant.js';
+import {
+  AttemptLost,
+  Blocked,
+  type CommitOutcome,
+  type DeclaredKeys,
+  type Part,
+  type Participant,
+  type Participants,
+} from './participant.js';
 import { ignoreRefusal, RemoteParticipant, ROWS_PER_FETCH_MAX } from './remote-participant.js';
 import type { SlotAvailability } from './slot-availability.js';
 import type { TxnNode } from './txn-node.js';
@@ -48,20 +56,28 @@ export class GrantedSlots implements Participants {
   }
 
   get stampMs(): number {
-    return maxOf(this.joined.values().map(({ stampMs }) => stampMs), 0);
+    return maxOf(
+      this.joined.values().map(({ stampMs }) => stampMs),
+      0,
+    );
   }
 
   find(groupId: number): Participant | undefined {
     if (!this.asked.has(groupId)) {
       const slot = this.node.replicas.get(groupId);
-      if (slot?.admission.lockQueue.grants.isFree) this.askLocal(slot, false, false, (refusal) => (this.isLost ||= refusal !== undefined));
+      if (slot?.admission.lockQueue.grants.isFree)
+        this.askLocal(slot, false, false, (refusal) => (this.isLost ||= refusal !== undefined));
     }
     const participant = this.joined.get(groupId);
-    return participant?.slot === undefined || participant.slot.state.locks.grantee === this.id ? participant : undefined;
+    return participant?.slot === undefined || participant.slot.state.locks.grantee === this.id
+      ? participant
+      : undefined;
   }
 
   async join(wanted: ReadonlyMap<number, DeclaredKeys>, countsKeys = false): Promise<void> {
-    const missing = [...wanted].filter(([groupId]) => !this.asked.has(groupId) && !this.availability.isDown(groupId));
+    const missing = [...wanted].filter(
+      ([groupId]) => !this.asked.has(groupId) && !this.availability.isDown(groupId),
+    );
     if (missing.length > 0) await this.askAll(missing, countsKeys);
     this.check();
     const loads = [...wanted].flatMap(([groupId, keys]) => this.joined.get(groupId)?.preload(keys) ?? []);
@@ -82,14 +98,19 @@ export class GrantedSlots implements Participants {
     const pending = new Set(wanted.map(([groupId]) => groupId));
     const settle = (groupId: number, refusal: Refusal | undefined): void => {
       if (!pending.delete(groupId)) return;
-      if (refusal === 'busy' || refusal === 'moved') reject(new AttemptLost(refusal === 'busy' ? groupId : undefined));
+      if (refusal === 'busy' || refusal === 'moved')
+        reject(new AttemptLost(refusal === 'busy' ? groupId : undefined));
       else if (refusal !== undefined && !this.isEnded) this.giveUp(groupId);
       if (pending.size === 0) resolve();
     };
     for (const [groupId, keys] of wanted) {
       const slot = this.node.replicas.get(groupId);
       if (slot?.isLeader) this.askLocal(slot, isAlone, countsKeys, (refusal) => settle(groupId, refusal));
-      else this.askRemote(groupId, keys, isAlone, countsKeys).then((refusal) => settle(groupId, refusal), reject);
+      else
+        this.askRemote(groupId, keys, isAlone, countsKeys).then(
+          (refusal) => settle(groupId, refusal),
+          reject,
+        );
     }
     // No other transaction of a table with one slot could run instead.
     const mustGiveWay = !isAlone || this.topology.locate(wanted[0]![0])?.table.slots !== 1;
@@ -100,7 +121,12 @@ export class GrantedSlots implements Participants {
     return promise.finally(() => timer.cancel());
   }
 
-  private askLocal(slot: NodeSlot, isAlone: boolean, countsKeys: boolean, done: (refusal: Refusal | undefined) => void): void {
+  private askLocal(
+    slot: NodeSlot,
+    isAlone: boolean,
+    countsKeys: boolean,
+    done: (refusal: Refusal | undefined) => void,
+  ): void {
     const { env, router } = this.node;
     const { groupId } = slot.descriptor;
     this.asked.set(groupId, slot);
@@ -116,19 +142,38 @@ export class GrantedSlots implements Participants {
     });
   }
 
-  private async askRemote(groupId: number, wanted: DeclaredKeys, isAlone: boolean, countsKeys: boolean): Promise<Refusal | undefined> {
+  private async askRemote(
+    groupId: number,
+    wanted: DeclaredKeys,
+    isAlone: boolean,
+    countsKeys: boolean,
+  ): Promise<Refusal | undefined> {
     const { id: txnId, startedAtMs } = this;
     this.asked.set(groupId, undefined);
     const keys = wanted.keys.length + wanted.heads.length <= ROWS_PER_FETCH_MAX ? wanted : NO_KEYS;
     const body = internalBatch({ kind: 'grant', txnId, startedAtMs, isAlone, countsKeys, ...keys });
-    const outcome = await sendToSlot(this.queue, groupId, 'write', body, this.topology.expectedRange(groupId));
+    const outcome = await sendToSlot(
+      this.queue,
+      groupId,
+      'write',
+      body,
+      this.topology.expectedRange(groupId),
+    );
     // The slot has given its grant, but could not read the keys. The commands find out which one is at fault.
-    const hasNoRows = outcome.kind === 'rejected' && (outcome.reason === 'corrupt' || outcome.reason === 'replyTooLarge');
-    if (outcome.kind !== 'done' && !hasNoRows) return outcome.kind === 'rejected' ? outcome.reason : 'timeout';
+    const hasNoRows =
+      outcome.kind === 'rejected' && (outcome.reason === 'corrupt' || outcome.reason === 'replyTooLarge');
+    if (outcome.kind !== 'done' && !hasNoRows)
+      return outcome.kind === 'rejected' ? outcome.reason : 'timeout';
     if (this.left.has(groupId)) return 'timeout';
     const send = (kind: 'read' | 'write', command: InternalCommand) => this.send(groupId, kind, command);
-    const participant = new RemoteParticipant(txnId, send, isByRange(this.topology.locate(groupId)!.table), this.budget);
-    if (outcome.kind === 'done') await Promise.try(() => participant.onFetched(outcome.replies[0]!, keys)).catch(ignoreRefusal);
+    const participant = new RemoteParticipant(
+      txnId,
+      send,
+      isByRange(this.topology.locate(groupId)!.table),
+      this.budget,
+    );
+    if (outcome.kind === 'done')
+      await Promise.try(() => participant.onFetched(outcome.replies[0]!, keys)).catch(ignoreRefusal);
     else await participant.confirm();
     if (this.left.has(groupId)) return 'timeout';
     this.joined.set(groupId, participant);
@@ -144,7 +189,8 @@ export class GrantedSlots implements Participants {
   }
 
   check(): void {
-    for (const { slot } of this.joined.values()) this.isLost ||= slot !== undefined && slot.state.locks.grantee !== this.id;
+    for (const { slot } of this.joined.values())
+      this.isLost ||= slot !== undefined && slot.state.locks.grantee !== this.id;
     if (this.isLost) throw new AttemptLost();
   }
 
@@ -162,10 +208,18 @@ export class GrantedSlots implements Participants {
     const outcome = commitParts(this.node, this.id, parts, (groupId, command, receipts) => {
       const slot = this.asked.get(groupId);
       if (slot === undefined) this.left.add(groupId);
-      if (slot === undefined || (command.kind !== 'part' && !slot.isLeader)) return this.send(groupId, 'write', command);
+      if (slot === undefined || (command.kind !== 'part' && !slot.isLeader))
+        return this.send(groupId, 'write', command);
       const deadlineMs = this.node.env.cachedMonotonicMs() + this.node.router.settings.requestTimeoutMs;
-      const request = { session: this.node.session, kind: 'write', allowFollowerRead: false, deadlineMs } as const;
-      return new Promise((done) => slot.execute({ ...request, body: internalBatch(command), precomputed: receipts, done }, 0));
+      const request = {
+        session: this.node.session,
+        kind: 'write',
+        allowFollowerRead: false,
+        deadlineMs,
+      } as const;
+      return new Promise((done) =>
+        slot.execute({ ...request, body: internalBatch(command), precomputed: receipts, done }, 0),
+      );
     });
     this.release();
     return outcome;
@@ -176,7 +230,8 @@ export class GrantedSlots implements Participants {
     this.isEnded = true;
     this.keepAlive?.cancel();
     for (const groupId of this.asked.keys()) this.releaseSlot(groupId);
-    for (const participant of this.joined.values()) if (participant instanceof LocalParticipant) participant.unpin();
+    for (const participant of this.joined.values())
+      if (participant instanceof LocalParticipant) participant.unpin();
   }
 
   private releaseSlot(groupId: number): void {

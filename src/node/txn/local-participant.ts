@@ -1,6 +1,7 @@
 /** A participant that this node leads. The transaction reads its buffer pool directly, and pins what it has loaded. */
-import { RESTORING } from '../../bulk-load/state-machine.js';
+
 import { isFenced } from '../../bulk-load/fence.js';
+import { RESTORING } from '../../bulk-load/state-machine.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import { internalBatch, type WatchedKeys } from '../../slot/model/request-body.js';
 import { PageFault, type PageNeed, type ScanRange } from '../../slot/model/txn.js';
@@ -12,7 +13,14 @@ import { LoadProgress } from '../../slot/state/scan/scan-index-loader.js';
 import { ReadView } from '../../slot/state/view.js';
 import type { PageNumber, TreePage } from '../../slot/tree/tree.js';
 import type { NodeSlot } from '../node-slot.js';
-import { AttemptLost, Blocked, type DeclaredKeys, type LoadLimits, type Participant, Refused } from './participant.js';
+import {
+  AttemptLost,
+  Blocked,
+  type DeclaredKeys,
+  type LoadLimits,
+  type Participant,
+  Refused,
+} from './participant.js';
 
 export class LocalParticipant implements Participant {
   readonly term: number;
@@ -78,7 +86,9 @@ export class LocalParticipant implements Participant {
     if (this.slot.state.isFullyCached) return undefined;
     const needs = this.findMissing(keys, false).concat(this.findMissing(heads, true));
     // A key that cannot be read fails only the transaction that needs it.
-    return needs.length === 0 ? undefined : this.slot.loader.load(needs, new LoadProgress(), this).then(() => {});
+    return needs.length === 0
+      ? undefined
+      : this.slot.loader.load(needs, new LoadProgress(), this).then(() => {});
   }
 
   async load(needs: readonly PageNeed[], { weight, readBytesMax }: LoadLimits): Promise<void> {
@@ -145,8 +155,17 @@ export function confirmLeaders(participants: readonly LocalParticipant[]): Promi
     if (slot.raft.term === term && slot.admission.reads.confirmLease(slot.clock.coarseNowMs())) continue;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const deadlineMs = slot.env.monotonicMs() + slot.settings.requestTimeoutMs;
-    const request = { session: 'confirm', kind: 'read', allowFollowerRead: false, body: CONFIRM, deadlineMs } as const;
-    slot.execute({ ...request, done: ({ kind }) => (kind === 'done' ? resolve() : reject(new AttemptLost())) }, term);
+    const request = {
+      session: 'confirm',
+      kind: 'read',
+      allowFollowerRead: false,
+      body: CONFIRM,
+      deadlineMs,
+    } as const;
+    slot.execute(
+      { ...request, done: ({ kind }) => (kind === 'done' ? resolve() : reject(new AttemptLost())) },
+      term,
+    );
     rounds.push(promise);
   }
   return rounds.length === 0 ? undefined : Promise.all(rounds).then(() => {});

@@ -6,9 +6,10 @@
  *   aborted. The question goes through the other slot's log, so a part that is not there by then never will be.
  * - The record of a commit is deleted once no slot has an unresolved part that could ask for it.
  */
-import { PART_STATES, type InternalCommand } from '../../slot/model/internal-commands.js';
-import { internalBatch } from '../../slot/model/request-body.js';
+
 import type { Reply } from '../../resp/reply.js';
+import { type InternalCommand, PART_STATES } from '../../slot/model/internal-commands.js';
+import { internalBatch } from '../../slot/model/request-body.js';
 import { COMMITTED_PREFIX, decodePartRecord, listParts, UNRESOLVED_PREFIX } from '../../slot/txn/part.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
@@ -34,12 +35,15 @@ export class PartRecovery {
   sweep(): void {
     const seen = new Set<string>();
     const lists = new Map<number, Promise<ReadonlySet<string> | undefined>>();
-    const listUnresolved = (groupId: number) => lists.getOrInsertComputed(groupId, () => this.listUnresolved(groupId));
+    const listUnresolved = (groupId: number) =>
+      lists.getOrInsertComputed(groupId, () => this.listUnresolved(groupId));
     for (const slot of this.active.take()) {
       if (!slot.isLeader) continue;
       // A new leader's state may lack entries of earlier terms or, in an async group, have some that can still be lost.
       const isCaughtUp = slot.applier.settledTerm === slot.raft.term;
-      const [unresolved, committed] = [UNRESOLVED_PREFIX, COMMITTED_PREFIX].map((prefix) => listParts(slot.state.internal, prefix));
+      const [unresolved, committed] = [UNRESOLVED_PREFIX, COMMITTED_PREFIX].map((prefix) =>
+        listParts(slot.state.internal, prefix),
+      );
       if (!isCaughtUp || unresolved!.length + committed!.length > 0) this.active.markActive(slot);
       if (!isCaughtUp) continue;
       const { groupId } = slot.descriptor;
@@ -48,7 +52,8 @@ export class PartRecovery {
         if (this.seen.has(name)) this.runOnce(name, () => this.resolve(slot, txnId));
         seen.add(name);
       }
-      if (committed!.length > 0) this.runOnce(String(groupId), () => this.forget(slot, committed!, listUnresolved));
+      if (committed!.length > 0)
+        this.runOnce(String(groupId), () => this.forget(slot, committed!, listUnresolved));
     }
     this.seen = seen;
   }
@@ -68,10 +73,13 @@ export class PartRecovery {
       .filter((other) => other !== groupId)
       .map(async (other) => {
         const state = await this.inquire(other, txnId);
-        if (state === PART_STATES.none || state === PART_STATES.committed) decide(state === PART_STATES.committed);
+        if (state === PART_STATES.none || state === PART_STATES.committed)
+          decide(state === PART_STATES.committed);
         return state;
       });
-    void Promise.all(states).then((all) => decide(all.every((state) => state === PART_STATES.unresolved) || undefined));
+    void Promise.all(states).then((all) =>
+      decide(all.every((state) => state === PART_STATES.unresolved) || undefined),
+    );
     const commits = await decision;
     // If the commit was forgotten in the meantime, this slot has resolved its part already, and this changes nothing.
     if (commits !== undefined) await this.send(groupId, 'write', { kind: 'resolve', txnId, commits });
@@ -92,12 +100,19 @@ export class PartRecovery {
   ): Promise<void> {
     const { internal } = slot.state;
     const groupsOf = (txnId: string): readonly number[] =>
-      decodePartRecord(internal.get(COMMITTED_PREFIX + txnId)!).groupIds.filter((groupId) => this.fateOfGroup(groupId, txnId) === undefined);
+      decodePartRecord(internal.get(COMMITTED_PREFIX + txnId)!).groupIds.filter(
+        (groupId) => this.fateOfGroup(groupId, txnId) === undefined,
+      );
     const groups = txnIds.map(groupsOf);
     const lists = new Map<number, ReadonlySet<string> | undefined>();
-    await Promise.all([...new Set(groups.flat())].map(async (groupId) => lists.set(groupId, await listUnresolved(groupId))));
-    const finished = txnIds.filter((txnId, at) => groups[at]!.every((groupId) => lists.get(groupId)?.has(txnId) === false));
-    if (finished.length > 0) await this.send(slot.descriptor.groupId, 'write', { kind: 'forgetParts', txnIds: finished });
+    await Promise.all(
+      [...new Set(groups.flat())].map(async (groupId) => lists.set(groupId, await listUnresolved(groupId))),
+    );
+    const finished = txnIds.filter((txnId, at) =>
+      groups[at]!.every((groupId) => lists.get(groupId)?.has(txnId) === false),
+    );
+    if (finished.length > 0)
+      await this.send(slot.descriptor.groupId, 'write', { kind: 'forgetParts', txnIds: finished });
   }
 
   private async listUnresolved(groupId: number): Promise<ReadonlySet<string> | undefined> {
@@ -109,12 +124,17 @@ export class PartRecovery {
   /** Returns undefined if the group exists, or this node has yet to learn of it. */
   private fateOfGroup(groupId: number, txnId: string): 'merged' | 'dropped' | undefined {
     const topology = this.node.publishedTopology();
-    if (topology.locate(groupId) !== undefined || topology.splitCreating(groupId) !== undefined) return undefined;
+    if (topology.locate(groupId) !== undefined || topology.splitCreating(groupId) !== undefined)
+      return undefined;
     if (tablesOfTxn(txnId).some((tableId) => topology.isTableDropped(tableId))) return 'dropped';
     return topology.isGroupGone(groupId) ? 'merged' : undefined;
   }
 
-  private async send(groupId: number, kind: 'read' | 'write', command: InternalCommand): Promise<Reply | undefined> {
+  private async send(
+    groupId: number,
+    kind: 'read' | 'write',
+    command: InternalCommand,
+  ): Promise<Reply | undefined> {
     this.queue ??= new SessionQueue(this.node.router, `${this.node.session}:recovery`);
     const outcome = await sendToSlot(this.queue, groupId, kind, internalBatch(command));
     return outcome.kind === 'done' ? outcome.replies[0] : undefined;

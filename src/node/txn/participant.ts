@@ -2,8 +2,10 @@
  * The interfaces between the execution of a transaction and the slots that it uses (docs/internals/transactions.md). A
  * *participant* is such a slot, whose data does not change while the transaction runs.
  */
-import type { PrecomputedReplies } from '../../slot/model/receipts.js';
+
+import type { Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
+import type { PrecomputedReplies } from '../../slot/model/receipts.js';
 import type { WatchedKeys } from '../../slot/model/request-body.js';
 import type { PageNeed, ScanRange } from '../../slot/model/txn.js';
 import type { Generation } from '../../slot/model/value-body.js';
@@ -13,7 +15,6 @@ import type { PageId } from '../../slot/state/pool/page-pool.js';
 import type { ScanIndexPage } from '../../slot/state/scan/scan-index.js';
 import type { PageNumber, TreePage } from '../../slot/tree/tree.js';
 import type { Changes } from '../../slot/txn/part.js';
-import type { Reply } from '../../resp/reply.js';
 import type { NodeSlot } from '../node-slot.js';
 
 /** The methods that return data throw `PageFault` if it must be loaded first, or is locked. They include expired keys. */

@@ -1,11 +1,12 @@
 /** A request that a client's node has sent to this node's transactions: one or more units, which run in order. */
+
+import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import type { Reply } from '../../resp/reply.js';
 import type { WriteId } from '../../slot/model/receipts.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
 import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import type { Outcome } from '../../slot/requests/request.js';
-import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import type { TableCommand, Watched } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import type { UnitSource } from './execution.js';
@@ -82,6 +83,7 @@ export function noKeys(): DeclaredKeys {
 
 export function knowsTables(topology: TopologyView, { units }: Pick<PendingTxn, 'units'>): boolean {
   const isKnown = ({ tableId, argv }: TableCommand): boolean =>
-    topology.tableById(tableId) !== undefined && topology.tableById(keyInOtherDatabase(argv)?.tableId ?? tableId) !== undefined;
+    topology.tableById(tableId) !== undefined &&
+    topology.tableById(keyInOtherDatabase(argv)?.tableId ?? tableId) !== undefined;
   return units.every((unit) => unit.every(isKnown));
 }

@@ -93,9 +93,15 @@ export class RemoteParticipant extends FetchedRows implements Participant {
 
   private async fetch(needs: readonly PageNeed[]): Promise<void> {
     const wanted: DeclaredKeys = { heads: [], keys: [] };
-    for (const need of needs) if (need.kind === 'record') (need.headOnly ? wanted.heads : wanted.keys).push(need.key);
+    for (const need of needs)
+      if (need.kind === 'record') (need.headOnly ? wanted.heads : wanted.keys).push(need.key);
     const pages = needs.filter((need) => need.kind === 'page');
-    const reply = await this.read({ kind: 'fetch', txnId: this.txnId, ...wanted, pages: pages.map(rowOfPage) });
+    const reply = await this.read({
+      kind: 'fetch',
+      txnId: this.txnId,
+      ...wanted,
+      pages: pages.map(rowOfPage),
+    });
     this.onFetched(reply, wanted, pages);
   }
 

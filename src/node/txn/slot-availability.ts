@@ -44,9 +44,16 @@ export class SlotAvailability {
       const queue = new SessionQueue(router, txnId);
       const options = { startedAtMs: Math.floor(env.wallMs()), isAlone: true, countsKeys: false };
       const grant = internalBatch({ kind: 'grant', txnId, ...options, heads: [], keys: [] });
-      const outcome = await sendToSlot(queue, groupId, 'write', grant, this.node.topology().expectedRange(groupId));
+      const outcome = await sendToSlot(
+        queue,
+        groupId,
+        'write',
+        grant,
+        this.node.topology().expectedRange(groupId),
+      );
       void sendToSlot(queue, groupId, 'write', internalBatch({ kind: 'release', txnId }));
-      if (outcome.kind === 'done') this.patience = { ms, untilMs: env.monotonicMs() + PATIENCE_MS.resetAfter };
+      if (outcome.kind === 'done')
+        this.patience = { ms, untilMs: env.monotonicMs() + PATIENCE_MS.resetAfter };
       if (outcome.kind === 'done' || (outcome.kind === 'rejected' && outcome.reason === 'moved')) return;
       await pause(env, PROBE_PAUSE_MS);
     }

@@ -29,7 +29,12 @@ import {
   WriteAttempted,
 } from '../../slot/model/txn.js';
 import type { Generation } from '../../slot/model/value-body.js';
-import { type CompactRecord, expiryOf, generationOf, shortStringOf } from '../../slot/state/pool/cached-record.js';
+import {
+  type CompactRecord,
+  expiryOf,
+  generationOf,
+  shortStringOf,
+} from '../../slot/state/pool/cached-record.js';
 import type { PageId } from '../../slot/state/pool/page-pool.js';
 import type { ScanIndexPage } from '../../slot/state/scan/scan-index.js';
 import { LoadProgress } from '../../slot/state/scan/scan-index-loader.js';
@@ -93,7 +98,14 @@ export class TableTxn extends WriteTxn {
 
   constructor(private readonly deps: TableTxnDeps) {
     const generations = { index: NO_ENTRY, allocated: 0 };
-    super(deps.state, deps.nowMs, new LoadProgress(), generations, deps.keyspaceEventsEnabled, deps.featureLevel);
+    super(
+      deps.state,
+      deps.nowMs,
+      new LoadProgress(),
+      generations,
+      deps.keyspaceEventsEnabled,
+      deps.featureLevel,
+    );
   }
 
   get table(): TableInfo {
@@ -170,7 +182,10 @@ export class TableTxn extends WriteTxn {
     for (const pages of Map.groupBy(missing, ({ generation }) => generation.name).values()) {
       const { generation } = pages[0]!;
       try {
-        this.participantOfPages(generation, pages).prefetchPages(generation, pages.map(({ page }) => page));
+        this.participantOfPages(generation, pages).prefetchPages(
+          generation,
+          pages.map(({ page }) => page),
+        );
       } catch (error) {
         if (!(error instanceof PageFault)) throw error;
         pushAll(needs, error.needs);
@@ -240,7 +255,8 @@ export class TableTxn extends WriteTxn {
   override claimKeys(keys: readonly Buffer[] | 'all'): void {
     const { confinedTo, table } = this;
     if (confinedTo === undefined || table.slots === 1) return;
-    if (keys === 'all' || keys.some((key) => groupIdOfKey(table, key) !== confinedTo)) throw new CrossSlotAccess();
+    if (keys === 'all' || keys.some((key) => groupIdOfKey(table, key) !== confinedTo))
+      throw new CrossSlotAccess();
   }
 
   // Writes.
@@ -284,7 +300,8 @@ export class TableTxn extends WriteTxn {
 
   override put(key: Buffer, record: KeyRecord): void {
     const origin = generationOf(record)?.originPosition;
-    const isInOtherSlot = origin !== undefined && groupIdAt(this.table, origin) !== groupIdOfKey(this.table, key);
+    const isInOtherSlot =
+      origin !== undefined && groupIdAt(this.table, origin) !== groupIdOfKey(this.table, key);
     super.put(key, isInOtherSlot ? copyRecord(this, record, key) : record);
   }
 
@@ -368,7 +385,12 @@ export class TableTxn extends WriteTxn {
 /** Returns the slot that a scan reads first. */
 export function slotOfRange(table: TableInfo, { from, to, isBackwards }: ScanRange): number {
   const slotAt = (position: ScanPosition): number =>
-    slotOf(table, typeof position === 'string' ? position : Math.min(HASH_SLOTS - 1, Math.floor(position / POSITIONS_PER_HASH)));
+    slotOf(
+      table,
+      typeof position === 'string'
+        ? position
+        : Math.min(HASH_SLOTS - 1, Math.floor(position / POSITIONS_PER_HASH)),
+    );
   if (!isBackwards) return slotAt(from);
   let slot = slotAt(from);
   for (let next = slotAfter(table, slot); next !== undefined; next = slotAfter(table, slot)) {

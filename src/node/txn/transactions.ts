@@ -3,8 +3,9 @@
  * addressed to a slot that this node leads, its *anchor*. One that only reads is served at once if possible, and any other
  * joins the queue of its anchor's table.
  */
-import type { TableInfo } from '../../cluster/topology.js';
+
 import { PARTS_LEVEL } from '../../cluster/features.js';
+import type { TableInfo } from '../../cluster/topology.js';
 import { isRead, lookupCommand } from '../../commands/core/command-table.js';
 import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import type { Reply } from '../../resp/reply.js';
@@ -105,18 +106,33 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     this.twoPhase.checkTxnStatus(groupId, request, txnId, expectedTerm);
   }
 
-  execute(groupId: number, request: SlotRequest<Reply, Payload>, distTxn: DistTxn, expectedTerm: number): void {
+  execute(
+    groupId: number,
+    request: SlotRequest<Reply, Payload>,
+    distTxn: DistTxn,
+    expectedTerm: number,
+  ): void {
     const anchor = this.replicas.get(groupId);
     const topology = this.topology();
     const units = unitsOf(distTxn);
     const isLeader = anchor?.isLeader === true && (expectedTerm === 0 || expectedTerm === anchor.raft.term);
-    if (!isLeader || !knowsTables(topology, { units })) return request.done({ kind: 'rejected', reason: 'notLeader' });
-    if (this.pendingCount >= anchor.settings.outstandingRequestsMax) return request.done({ kind: 'rejected', reason: 'busy' });
+    if (!isLeader || !knowsTables(topology, { units }))
+      return request.done({ kind: 'rejected', reason: 'notLeader' });
+    if (this.pendingCount >= anchor.settings.outstandingRequestsMax)
+      return request.done({ kind: 'rejected', reason: 'busy' });
     this.pendingCount++;
     const txn: PendingTxn = {
       ...{ anchor, term: anchor.raft.term, units, watched: distTxn.watched, runsAlone: false },
-      ...{ session: request.session, trackingNodeId: request.trackingNodeId, readBytesMax: this.fetchBytesMax },
-      ...{ writeId: request.writeId, deadlineMs: request.deadlineMs, tables: tablesOf(anchor, distTxn, topology) },
+      ...{
+        session: request.session,
+        trackingNodeId: request.trackingNodeId,
+        readBytesMax: this.fetchBytesMax,
+      },
+      ...{
+        writeId: request.writeId,
+        deadlineMs: request.deadlineMs,
+        tables: tablesOf(anchor, distTxn, topology),
+      },
       complete: (outcome) => {
         this.pendingCount--;
         request.done(outcome);
@@ -156,7 +172,13 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
 
   private enqueue(txn: PendingTxn): void {
     const { node, stateMachine } = this.deps;
-    const checked = checkSpace(txn, this.topology(), stateMachine, node.sizeLimits, this.replicas.diskPressure);
+    const checked = checkSpace(
+      txn,
+      this.topology(),
+      stateMachine,
+      node.sizeLimits,
+      this.replicas.diskPressure,
+    );
     if (typeof checked === 'string') return refuse(txn, checked);
     this.queues.getOrInsertComputed(txn.anchor.descriptor.tableId, () => new TxnQueue(this)).add(checked);
   }
@@ -196,7 +218,13 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     const { env, node, stateMachine } = this.deps;
     this.instrumented ??= node.view.costs.instrument(stateMachine);
     const keyspaceEventsEnabled = node.pubsub.needsKeyEvents;
-    return { env, topology: node.topology(), stateMachine: this.instrumented, keyspaceEventsEnabled, stateOf: this.stateOf };
+    return {
+      env,
+      topology: node.topology(),
+      stateMachine: this.instrumented,
+      keyspaceEventsEnabled,
+      stateOf: this.stateOf,
+    };
   }
 
   private readonly stateOf = (table: TableInfo, slot: NodeSlot): SlotState => {
@@ -218,7 +246,9 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
 
 function tablesOf(anchor: NodeSlot, { commands, watched }: DistTxn, topology: TopologyView): string {
   const tableIds = new Set([anchor.descriptor.tableId]);
-  for (const { tableId, argv } of commands) tableIds.add(tableId).add(keyInOtherDatabase(argv)?.tableId ?? tableId);
-  for (const { groupId } of watched) tableIds.add(topology.locate(groupId)?.table.tableId ?? anchor.descriptor.tableId);
+  for (const { tableId, argv } of commands)
+    tableIds.add(tableId).add(keyInOtherDatabase(argv)?.tableId ?? tableId);
+  for (const { groupId } of watched)
+    tableIds.add(topology.locate(groupId)?.table.tableId ?? anchor.descriptor.tableId);
   return formatTables(tableIds);
 }

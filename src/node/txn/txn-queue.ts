@@ -16,8 +16,22 @@ import { buildChanges } from './build-parts.js';
 import { commitReplies } from './commit-replies.js';
 import { Execution, type ExecutionDeps } from './execution.js';
 import { NO_KEYS } from './granted-slots.js';
-import { AttemptLost, Blocked, type CommitOutcome, type DeclaredKeys, type Participants, Refused } from './participant.js';
-import { collectKeys, isAnchorCurrent, knowsTables, noKeys, type PendingTxn, ReplyBudget } from './pending-txn.js';
+import {
+  AttemptLost,
+  Blocked,
+  type CommitOutcome,
+  type DeclaredKeys,
+  type Participants,
+  Refused,
+} from './participant.js';
+import {
+  collectKeys,
+  isAnchorCurrent,
+  knowsTables,
+  noKeys,
+  type PendingTxn,
+  ReplyBudget,
+} from './pending-txn.js';
 import type { TxnNode } from './txn-node.js';
 
 export interface TxnQueueDeps extends TxnNode {
@@ -106,12 +120,18 @@ export class TxnQueue {
     const slots = this.deps.begin(deps.topology, batch.txns, startedAtMs);
     let results: Result[] = [];
     try {
-      if (contested !== undefined && deps.topology.locate(contested)) await slots.join(new Map([[contested, NO_KEYS]]));
+      if (contested !== undefined && deps.topology.locate(contested))
+        await slots.join(new Map([[contested, NO_KEYS]]));
       await slots.join(wanted, batch.countsKeys);
       // The wait was for the previous commit, so more requests have arrived.
       wanted = this.take(batch, deps);
       if (wanted.size > 0) await slots.join(wanted, batch.countsKeys);
-      const execution = new Execution(deps, slots, Math.max(batch.txns[0]!.anchor.clock.nowMs(), slots.stampMs), false);
+      const execution = new Execution(
+        deps,
+        slots,
+        Math.max(batch.txns[0]!.anchor.clock.nowMs(), slots.stampMs),
+        false,
+      );
       await this.execute(batch, execution, slots, results);
       this.putBack(batch.txns.splice(0));
       if (results.some(({ hasWritten }) => hasWritten)) this.commit(results, execution, slots);
@@ -132,21 +152,32 @@ export class TxnQueue {
     let count = 0;
     for (; count < this.waiting.length && batch.accepts(this.waiting[count]!); count++) {
       const txn = this.waiting[count]!;
-      if (!isAnchorCurrent(txn) || !knowsTables(topology, txn) || !topology.locate(txn.anchor.descriptor.groupId)) {
+      if (
+        !isAnchorCurrent(txn) ||
+        !knowsTables(topology, txn) ||
+        !topology.locate(txn.anchor.descriptor.groupId)
+      ) {
         queueMicrotask(() => reject(txn, isAnchorCurrent(txn) ? 'moved' : 'notLeader'));
         continue;
       }
       batch.add(txn);
-      for (const unit of txn.units) batch.countsKeys = collectKeys(wanted, unit, topology, stateMachine) || batch.countsKeys;
+      for (const unit of txn.units)
+        batch.countsKeys = collectKeys(wanted, unit, topology, stateMachine) || batch.countsKeys;
       wanted.getOrInsertComputed(txn.anchor.descriptor.groupId, noKeys);
-      for (const { groupId } of txn.watched) if (topology.locate(groupId)) wanted.getOrInsertComputed(groupId, noKeys);
+      for (const { groupId } of txn.watched)
+        if (topology.locate(groupId)) wanted.getOrInsertComputed(groupId, noKeys);
     }
     this.waiting.splice(0, count);
     return wanted;
   }
 
   /** Runs transactions from the front of the batch, and removes them from it. */
-  private async execute(batch: Batch, execution: Execution, slots: Participants, results: Result[]): Promise<void> {
+  private async execute(
+    batch: Batch,
+    execution: Execution,
+    slots: Participants,
+    results: Result[],
+  ): Promise<void> {
     const { env } = this.deps;
     const endMs = env.cachedMonotonicMs() + BATCH_MS_MAX;
     for (let txn = batch.txns[0]; txn !== undefined; txn = batch.txns[0]) {
@@ -154,10 +185,12 @@ export class TxnQueue {
       let failure: unknown;
       try {
         const { groupId } = txn.anchor.descriptor;
-        if (!isAnchorCurrent(txn) || txn.anchor.serving.proposals.fences.blocks(txn)) throw new Refused('notLeader');
+        if (!isAnchorCurrent(txn) || txn.anchor.serving.proposals.fences.blocks(txn))
+          throw new Refused('notLeader');
         if (slots.find(groupId) === undefined) await slots.require([groupId]);
         if (slots.find(groupId)?.slot === undefined && slots.logsEffects) throw new AttemptLost();
-        if (txn.watched.length > 0 && !(await execution.isUntouched(txn.watched, txn))) throw new Refused('watchConflict');
+        if (txn.watched.length > 0 && !(await execution.isUntouched(txn.watched, txn)))
+          throw new Refused('watchConflict');
         const budget = new ReplyBudget();
         for (const unit of txn.units) {
           if (result.replies.length > 0 && (txn.runsAlone || budget.isSpent(result.replies))) break;
@@ -188,7 +221,10 @@ export class TxnQueue {
     const { proposalBytesMax } = this.deps;
     const txns = [...execution.txns.values()];
     // The anchor's log tells the client's node whether a forwarded transaction has committed.
-    const writers = Map.groupBy(results.filter(({ hasWritten }) => hasWritten), ({ txn }) => txn.anchor.descriptor.groupId);
+    const writers = Map.groupBy(
+      results.filter(({ hasWritten }) => hasWritten),
+      ({ txn }) => txn.anchor.descriptor.groupId,
+    );
     const options = { timeMs: execution.nowMs, logsEffects: slots.logsEffects, bytesMax: proposalBytesMax };
     const changes = buildChanges(txns, writers.keys(), options);
     if (changes === undefined) return this.onOutcome(results, { kind: 'aborted', reason: 'tooLarge' });
@@ -210,10 +246,16 @@ export class TxnQueue {
   }
 
   private onOutcome(results: readonly Result[], outcome: CommitOutcome): void {
-    if (outcome.kind === 'aborted') return this.onAborted(results.map(({ txn }) => txn), outcome.reason);
+    if (outcome.kind === 'aborted')
+      return this.onAborted(
+        results.map(({ txn }) => txn),
+        outcome.reason,
+      );
     for (const { txn, replies, hasWritten } of results) {
-      const logPosition = outcome.kind === 'committed' && hasWritten && outcome.positions.get(txn.anchor.descriptor.groupId);
-      if (outcome.kind === 'committed') txn.complete({ kind: 'done', replies, ...(logPosition && { logPosition }) });
+      const logPosition =
+        outcome.kind === 'committed' && hasWritten && outcome.positions.get(txn.anchor.descriptor.groupId);
+      if (outcome.kind === 'committed')
+        txn.complete({ kind: 'done', replies, ...(logPosition && { logPosition }) });
       else if (hasWritten) txn.complete({ kind: 'unknown' });
       else reject(txn, 'timeout');
     }
@@ -222,7 +264,8 @@ export class TxnQueue {
   private onAborted(txns: readonly PendingTxn[], reason: RejectionReason): void {
     const isOfBatch = reason === 'tooLarge' || reason === 'diskFull';
     const [first] = txns;
-    if (isOfBatch && txns.length === 1 && (first!.runsAlone || first!.units.length === 1)) return reject(first!, reason);
+    if (isOfBatch && txns.length === 1 && (first!.runsAlone || first!.units.length === 1))
+      return reject(first!, reason);
     for (const txn of txns) txn.runsAlone ||= isOfBatch;
     const retry = (): void => {
       this.retry(txns);

@@ -565,7 +565,11 @@ export function keysOfEntry<R>(
 function needsUnchangedState({ bodies: [first], featureLevel }: CommandEntry): boolean {
   if (first?.kind !== 'step') return false;
   const { kind } = first.command;
-  return kind === 'part' || (kind === 'initialRange' && featureLevel >= PARTS_LEVEL) || changesInterval(first.command);
+  return (
+    kind === 'part' ||
+    (kind === 'initialRange' && featureLevel >= PARTS_LEVEL) ||
+    changesInterval(first.command)
+  );
 }
 
 function ignoresValues(command: InternalCommand): boolean {

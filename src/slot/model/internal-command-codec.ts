@@ -101,11 +101,18 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
       return [encodeName('grant'), ...args.map(latin1), encodeList(heads), encodeList(keys)];
     }
     case 'fetch':
-      return [encodeName('fetch'), latin1(command.txnId), ...[command.heads, command.keys, command.pages].map(encodeList)];
+      return [
+        encodeName('fetch'),
+        latin1(command.txnId),
+        ...[command.heads, command.keys, command.pages].map(encodeList),
+      ];
     case 'fetchNames': {
       const { from, to, count, isBackwards } = command.range;
       const args = [command.txnId, formatScanPosition(from), String(isBackwards ? -count : count)];
-      return [encodeName('list'), ...(to === undefined ? args : [...args, formatScanPosition(to)]).map(latin1)];
+      return [
+        encodeName('list'),
+        ...(to === undefined ? args : [...args, formatScanPosition(to)]).map(latin1),
+      ];
     }
     case 'checkWatch':
       return [encodeName('watched'), latin1(command.txnId), latin1(command.token), ...command.keys];
@@ -211,9 +218,18 @@ const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new
   Object.entries({
     part: (input): InternalCommand => {
       const [txnId, groupIds] = [input.text(), new ByteReader(input.next())];
-      return { kind: 'part', txnId, groupIds: decodeList(groupIds, () => groupIds.varint()), changes: input.next() };
+      return {
+        kind: 'part',
+        txnId,
+        groupIds: decodeList(groupIds, () => groupIds.varint()),
+        changes: input.next(),
+      };
     },
-    resolve: (input): InternalCommand => ({ kind: 'resolve', txnId: input.text(), commits: input.text() === '1' }),
+    resolve: (input): InternalCommand => ({
+      kind: 'resolve',
+      txnId: input.text(),
+      commits: input.text() === '1',
+    }),
     inquire: (input): InternalCommand => ({ kind: 'inquire', txnId: input.text() }),
     release: (input): InternalCommand => ({ kind: 'release', txnId: input.text() }),
     done: (input): InternalCommand => ({ kind: 'forgetParts', txnIds: input.remaining().map(toLatin1) }),
@@ -221,15 +237,33 @@ const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new
     grant: (input): InternalCommand => {
       const [txnId, startedAtMs, options] = [input.text(), input.number(), input.number()];
       const [isAlone, countsKeys] = [(options & 1) !== 0, (options & 2) !== 0];
-      return { kind: 'grant', txnId, startedAtMs, isAlone, countsKeys, heads: input.list(), keys: input.list() };
+      return {
+        kind: 'grant',
+        txnId,
+        startedAtMs,
+        isAlone,
+        countsKeys,
+        heads: input.list(),
+        keys: input.list(),
+      };
     },
     fetch: (input): InternalCommand => {
-      return { kind: 'fetch', txnId: input.text(), heads: input.list(), keys: input.list(), pages: input.list() };
+      return {
+        kind: 'fetch',
+        txnId: input.text(),
+        heads: input.list(),
+        keys: input.list(),
+        pages: input.list(),
+      };
     },
     list: (input): InternalCommand => {
       const [txnId, from, count] = [input.text(), parseScanPosition(input.text()), Number(input.text())];
       const to = input.hasMore ? parseScanPosition(input.text()) : undefined;
-      return { kind: 'fetchNames', txnId, range: { from, to, count: Math.abs(count), isBackwards: count < 0 } };
+      return {
+        kind: 'fetchNames',
+        txnId,
+        range: { from, to, count: Math.abs(count), isBackwards: count < 0 },
+      };
     },
     watched: (input): InternalCommand => {
       return { kind: 'checkWatch', txnId: input.text(), token: input.text(), keys: input.remaining() };

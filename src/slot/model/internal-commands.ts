@@ -56,7 +56,12 @@ export interface GrantCommand extends Pick<FetchCommand, 'txnId' | 'heads' | 'ke
 export type TxnReadCommand =
   | FetchCommand
   | { readonly kind: 'fetchNames'; readonly txnId: string; readonly range: ScanRange }
-  | { readonly kind: 'checkWatch'; readonly txnId: string; readonly token: string; readonly keys: readonly Buffer[] }
+  | {
+      readonly kind: 'checkWatch';
+      readonly txnId: string;
+      readonly token: string;
+      readonly keys: readonly Buffer[];
+    }
   /** Lists the transactions that have an unresolved part. */
   | { readonly kind: 'listParts' };
 
@@ -377,7 +382,9 @@ export function leavesTxnState({ kind }: InternalCommand): boolean {
 export function coversWholeSlot(command: InternalCommand): boolean {
   const { kind } = command;
   if (kind === 'load') return command.keys.length === 0;
-  return kind === 'grant' || kind === 'listKeys' || kind === 'compareSlot' || kind === 'search' || kind === 'index';
+  return (
+    kind === 'grant' || kind === 'listKeys' || kind === 'compareSlot' || kind === 'search' || kind === 'index'
+  );
 }
 
 /** Returns true if other slots act on the command's result, so that even an async group must not lose it. */

@@ -336,7 +336,12 @@ export class LockQueue<R> {
 
   private isOfGrantee(body: RequestBody): boolean {
     const { grantee } = this.locks;
-    return grantee !== undefined && body.kind === 'step' && 'txnId' in body.command && body.command.txnId === grantee;
+    return (
+      grantee !== undefined &&
+      body.kind === 'step' &&
+      'txnId' in body.command &&
+      body.command.txnId === grantee
+    );
   }
 
   private onArrival(body: RequestBody): void {
@@ -400,7 +405,8 @@ export class LockQueue<R> {
     const released = releasedTxnId(command);
     if (released !== undefined) this.locks.onLogged(released, undefined);
     if (released !== undefined && released === this.pause?.txnId) this.pause = undefined;
-    if (command.kind === 'lock' || command.kind === 'part') this.locks.onPendingLogged(command.txnId, command);
+    if (command.kind === 'lock' || command.kind === 'part')
+      this.locks.onPendingLogged(command.txnId, command);
   }
 
   /**

@@ -71,7 +71,9 @@ export class Proposals<R> implements ClockEntryProposer {
 
   /** True from a grant until its part is proposed. */
   get hasRunningTxn(): boolean {
-    return this.slot.state.locks.grantee !== undefined || this.requests.firstQueued?.followsIndex !== undefined;
+    return (
+      this.slot.state.locks.grantee !== undefined || this.requests.firstQueued?.followsIndex !== undefined
+    );
   }
 
   requestClockEntry(): void {
@@ -127,8 +129,12 @@ export class Proposals<R> implements ClockEntryProposer {
   private proposePart(): boolean {
     const followsIndex = this.requests.firstQueued?.followsIndex;
     if (followsIndex === undefined) return true;
-    if (followsIndex === this.slot.raft.lastIndex) return this.throttle.admits() && this.propose(this.takeBatch());
-    this.requests.rejectWrites(this.requests.takeQueued((_write, position) => position === 0), 'timeout');
+    if (followsIndex === this.slot.raft.lastIndex)
+      return this.throttle.admits() && this.propose(this.takeBatch());
+    this.requests.rejectWrites(
+      this.requests.takeQueued((_write, position) => position === 0),
+      'timeout',
+    );
     return true;
   }
 

@@ -393,7 +393,8 @@ export class SlotState {
   };
 
   onLocksReleased(): void {
-    if (this.lockedExpiries.length > 0) for (const entry of this.lockedExpiries.splice(0)) this.expiry.add(entry);
+    if (this.lockedExpiries.length > 0)
+      for (const entry of this.lockedExpiries.splice(0)) this.expiry.add(entry);
   }
 
   /** Loads the records of those keys that are not cached. */

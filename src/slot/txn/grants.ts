@@ -109,7 +109,8 @@ export class Grants<R> {
     const { state, raft, serving } = this.slot;
     // An entry that removes expired keys gets one turn, even if more are due.
     if (serving.proposals.hasWork && raft.lastIndex === this.turn.index) return;
-    const isMoved = state.ownership.mergeTarget !== undefined || !isExpectedRange(state.ownership, next.expectedRange);
+    const isMoved =
+      state.ownership.mergeTarget !== undefined || !isExpectedRange(state.ownership, next.expectedRange);
     if (isMoved) return this.reject((request) => request === next, 'moved');
     this.holder = this.waiting.shift();
     state.locks.grantee = next.txnId;
@@ -136,7 +137,8 @@ export class Grants<R> {
     const { env, raft, state, clock, serving } = this.slot;
     this.blocksWrites = true;
     this.turn = { startMs: env.cachedMonotonicMs(), index: raft.lastIndex };
-    if (this.waiting[0]!.countsKeys && state.expiry.nextMs <= clock.nowMs()) serving.activeExpiry.requestClockEntry();
+    if (this.waiting[0]!.countsKeys && state.expiry.nextMs <= clock.nowMs())
+      serving.activeExpiry.requestClockEntry();
     this.advance();
   }
 

@@ -63,7 +63,10 @@ export function mergeLocksInto(held: Map<string, LockMode>, added: KeyLockSet): 
 }
 
 /** Returns the transaction and its locks if an internal record with this name holds locks. */
-function locksInRecord(name: string, value: Buffer | undefined): [string, KeyLockSet | undefined] | undefined {
+function locksInRecord(
+  name: string,
+  value: Buffer | undefined,
+): [string, KeyLockSet | undefined] | undefined {
   if (name.startsWith(UNRESOLVED_PREFIX))
     return [name.slice(UNRESOLVED_PREFIX.length), value && locksOfChanges(decodePartRecord(value).changes)];
   return name.startsWith(PREFIX) ? [name.slice(PREFIX.length), value && decodeLock(value)] : undefined;
@@ -139,7 +142,8 @@ export class KeyLocks {
   /** Like `isHeld`, for any key that starts with `prefix`. */
   isPrefixHeld(prefix: string): boolean {
     for (const holder of this.lockHolders)
-      for (const name of this.applied.get(holder)?.keys() ?? []) if (name.startsWith(prefix) || name === EVERY_KEY) return true;
+      for (const name of this.applied.get(holder)?.keys() ?? [])
+        if (name.startsWith(prefix) || name === EVERY_KEY) return true;
     return false;
   }
 

@@ -77,7 +77,8 @@ export function decodeChanges(bytes: Buffer): Changes {
 }
 
 function encodeNotice(out: ByteWriter, notice: Notice): void {
-  if (!('event' in notice)) return encodeArgv(out.u8(notice.isSharded ? 2 : 1), [notice.channel, notice.payload]);
+  if (!('event' in notice))
+    return encodeArgv(out.u8(notice.isSharded ? 2 : 1), [notice.channel, notice.payload]);
   const { key, eventClass, event, writer = '' } = notice;
   encodeArgv(out.u8(0), [key, Buffer.from(eventClass), Buffer.from(event), Buffer.from(writer)]);
 }
@@ -85,7 +86,8 @@ function encodeNotice(out: ByteWriter, notice: Notice): void {
 function decodeNotice(input: ByteReader): Notice {
   const kind = input.u8();
   const args = decodeArgv(input);
-  if (kind > 2 || args.length !== (kind === 0 ? 4 : 2)) throw new FormatError('invalid notice in a transaction');
+  if (kind > 2 || args.length !== (kind === 0 ? 4 : 2))
+    throw new FormatError('invalid notice in a transaction');
   if (kind > 0) return { channel: args[0]!, payload: args[1]!, isSharded: kind === 2 };
   const [eventClass, event, writer] = args.slice(1).map(String) as [string, string, string];
   return { key: args[0]!, eventClass, event, ...(writer !== '' && { writer }) };
@@ -135,7 +137,8 @@ export function decodePartRecord(bytes: Buffer): PartRecord {
 /** Returns the changes that a command makes to keys, if it is a part or a resolution that makes any. */
 export function changesAppliedBy(command: InternalCommand, internal: InternalRecords): Changes | undefined {
   if (command.kind === 'part' && isOnlyPart(command)) return decodeChanges(command.changes);
-  const record = command.kind === 'resolve' && command.commits && internal.get(UNRESOLVED_PREFIX + command.txnId);
+  const record =
+    command.kind === 'resolve' && command.commits && internal.get(UNRESOLVED_PREFIX + command.txnId);
   return record ? decodeChanges(decodePartRecord(record).changes) : undefined;
 }
 

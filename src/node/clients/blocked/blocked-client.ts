@@ -10,9 +10,9 @@ import type { Reply } from '../../../resp/reply.js';
 import { groupIdOfKey } from '../../../slot/model/table-layout.js';
 import type { UnblockMode } from '../../routing/blocked-calls.js';
 import { CROSS_SLOT, outcomeToReply } from '../../routing/error-replies.js';
+import type { Pipeline } from '../../routing/pipeline.js';
 import type { RouteOutcome } from '../../routing/route.js';
 import { sendToSlots } from '../../routing/send-to-slots.js';
-import type { Pipeline } from '../../routing/pipeline.js';
 import { trackingSessionName } from '../../routing/wire.js';
 import { type AclClient, checkPermission } from '../auth/acl-check.js';
 import type { SessionDeps } from '../session-deps.js';
@@ -28,7 +28,7 @@ export interface BlockingSession extends AclClient {
    */
   readonly port: 'plain' | 'cluster';
   readonly queue: Pipeline;
-  readonly slots: Pick<SlotRequests, 'planRequest'>;
+  readonly slots: Pick<SlotRequests, 'planRequest' | 'runAtomically'>;
   readonly scriptUser: RoutingClient['scriptUser'];
 }
 
@@ -173,8 +173,7 @@ export class BlockedClient {
     const parts = splitBySlot(request, table);
     if (parts !== undefined && (parts.length === 1 || !request.spec.blocking!.servesAllKeys))
       return { parts };
-    const runCrossSlot = (): Promise<RouteOutcome> =>
-      slots.runAtomically([{ table, request }]);
+    const runCrossSlot = (): Promise<RouteOutcome> => slots.runAtomically([{ table, request }]);
     return { parts: parts ?? firstKeyPart(request, table), runCrossSlot };
   }
 
