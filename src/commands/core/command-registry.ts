@@ -1,11 +1,9 @@
 /**
  * The command registry, which finds a command's spec by name. The lookup is on the hot path of every request.
  *
- * Names are indexed in both lower and upper case, which covers nearly all clients; only other spellings need
- * case folding. Most requests use a name of up to four bytes. These names are packed into an integer and
- * looked up directly, because creating a string would cost more than the rest of the lookup. A name that is
- * longer than any known name is rejected without creating a string.
+ * Names are indexed by a hash that ignores case, because creating a string would cost more than the rest of the lookup.
  */
+import { isKeyword } from './arguments.js';
 import type { Args, CommandSpec } from './command-spec.js';
 
 export interface CommandRegistry {
@@ -21,11 +19,8 @@ export interface CommandRegistry {
   findContainer(argv: Args): CommandSpec | undefined;
 }
 
-interface NameIndex {
-  readonly all: ReadonlyMap<string, CommandSpec>;
-  /** Specs with short names, indexed by name length and then by `packShortName`. */
-  readonly short: readonly ReadonlyMap<number, CommandSpec>[];
-}
+/** The commands whose names have the same `hashName`, which are rarely more than one. */
+type NameIndex = ReadonlyMap<number, readonly { readonly name: string; readonly spec: CommandSpec }[]>;
 
 export function createCommandRegistry(specs: readonly CommandSpec[]): CommandRegistry {
   const names = buildNameIndex(specs, (spec) => spec.name);
@@ -55,36 +50,25 @@ export function subcommandName(spec: CommandSpec): string {
 }
 
 function buildNameIndex(specs: readonly CommandSpec[], getName: (spec: CommandSpec) => string): NameIndex {
-  const all = new Map<string, CommandSpec>();
-  const short = Array.from({ length: SHORT_BYTES_MAX + 1 }, () => new Map<number, CommandSpec>());
-  for (const spec of specs) {
-    for (const name of [getName(spec), getName(spec).toUpperCase()]) {
-      all.set(name, spec);
-      short[name.length]?.set(packShortName(Buffer.from(name)), spec);
-    }
-  }
-  return { all, short };
+  const named = specs.map((spec) => ({ name: getName(spec), spec }));
+  return Map.groupBy(named, ({ name }) => hashName(Buffer.from(name)));
 }
 
 const NAME_BYTES_MAX = 32;
-/** Names of up to this length fit in a 32-bit integer. */
-const SHORT_BYTES_MAX = 4;
+const CASE_BIT = 32;
+/** Keeps a hash a small integer, which V8 does not allocate. */
+const HASH_MASK = 0xffffff;
 
-function packShortName(arg: Buffer): number {
-  let code = 0;
-  for (let at = 0; at < arg.length; at++) code = (code << 8) | arg[at]!;
-  return code;
+function hashName(arg: Buffer): number {
+  let hash = 0;
+  for (let at = 0; at < arg.length; at++) hash = (hash * 31 + (arg[at]! | CASE_BIT)) & HASH_MASK;
+  return hash;
 }
 
 function lookup(names: NameIndex, arg: Buffer | undefined): CommandSpec | undefined {
   if (arg === undefined || arg.length > NAME_BYTES_MAX) return undefined;
-  const shortMatch = names.short[arg.length]?.get(packShortName(arg));
-  if (shortMatch !== undefined) return shortMatch;
-  const name = arg.toString('latin1');
-  return names.all.get(name) ?? names.all.get(asciiLower(name));
-}
-
-/** Converts only ASCII letters to lower case. `toLowerCase` would also convert other letters. */
-function asciiLower(name: string): string {
-  return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+  const candidates = names.get(hashName(arg));
+  if (candidates === undefined) return undefined;
+  for (const { name, spec } of candidates) if (isKeyword(arg, name)) return spec;
+  return undefined;
 }

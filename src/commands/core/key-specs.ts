@@ -112,16 +112,12 @@ export class KeySpecs {
 }
 
 export function positionsFromSpecs(specs: readonly KeySpec[], args: Args): readonly KeyPosition[] {
-  // `flatMap` is slow for the many keys of one large command.
-  return specs.length === 1
-    ? positionsFromSpec(specs[0]!, args)
-    : specs.flatMap((spec) => positionsFromSpec(spec, args));
-}
-
-function positionsFromSpec(spec: KeySpec, args: Args): KeyPosition[] {
-  const { first, count, step } = locateKeys(spec, args);
+  // `flatMap` is much slower than these loops.
   const positions: KeyPosition[] = [];
-  for (let at = 0; at < count; at++) positions.push({ at: first + at * step, flags: spec.flags });
+  for (const spec of specs) {
+    const { first, count, step } = locateKeys(spec, args);
+    for (let at = 0; at < count; at++) positions.push({ at: first + at * step, flags: spec.flags });
+  }
   return positions;
 }
 

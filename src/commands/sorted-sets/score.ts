@@ -8,6 +8,7 @@
 import { decodeSortableScore, encodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { Ordered } from '../../slot/model/txn.js';
 import type { RankRange } from '../collections/collection.js';
+import { parseInteger } from '../core/arguments.js';
 import { CommandError } from '../core/command-spec.js';
 import { NOT_A_FLOAT } from '../core/errors.js';
 
@@ -31,6 +32,9 @@ function parseScore(text: string): number | undefined {
 
 /** Parses a member's score. A value that overflows or underflows a double is rejected. */
 export function scoreArgument(bytes: Buffer, message = NOT_A_FLOAT): number {
+  // Most scores are integers, which need neither a string nor a regular expression.
+  const whole = parseInteger(bytes);
+  if (typeof whole === 'number') return whole;
   const text = bytes.toString('latin1');
   const score = parseScore(text);
   const isOutOfRange =

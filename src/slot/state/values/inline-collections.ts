@@ -191,7 +191,10 @@ export class InlineList implements EditableItems {
     const { items, bytes } = this.root;
     const texts = added.map(toLatin1);
     this.root = {
-      items: [...items.slice(0, rank), ...texts, ...items.slice(rank)],
+      items:
+        texts.length === 1
+          ? insertAt(items, rank, texts[0]!)
+          : [...items.slice(0, rank), ...texts, ...items.slice(rank)],
       bytes: bytes + totalBytes(texts, 0, texts.length),
     };
   }
