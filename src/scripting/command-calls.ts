@@ -12,13 +12,12 @@
  * A script that can be suspended repeats only the command (`FaultPolicy`).
  */
 
-import { SCRIPT_LEVEL_CHECK_LEVEL } from '../cluster/features.js';
+import { FEATURE_LEVEL, SCRIPT_LEVEL_CHECK_LEVEL } from '../cluster/features.js';
 import { type Args, CommandError } from '../commands/core/command-spec.js';
 import {
   isRead,
   isWrite,
   lookupCommand,
-  mayReplicate,
   type Request,
   resolveCommand,
   validateRequest,
@@ -40,6 +39,7 @@ import {
   rejectionInScript,
   rewriteArgsForScript,
 } from './command-differences.js';
+import { traitsOf } from './command-traits.js';
 import { type CommandExecutor, SliceEnded } from './lua-host.js';
 
 const UNKNOWN = error('ERR Unknown Redis command called from script');
@@ -131,12 +131,15 @@ export class CommandCalls implements CommandExecutor {
   private checkAndRun(originalArgv: Args): Reply {
     const request = resolveCommand(originalArgv);
     const { spec } = request;
-    if (spec === undefined || ('level' in spec && this.isTooNew(spec.level))) return UNKNOWN;
+    // Finding the level of a command's options parses them again, which is needless once all nodes are upgraded.
+    const checksLevels = this.isTooNew(FEATURE_LEVEL);
+    if (spec === undefined || (checksLevels && 'level' in spec && this.isTooNew(spec.level))) return UNKNOWN;
+    const traits = traitsOf(spec);
     if (request.kind === 'rejected') return WRONG_ARITY;
-    if (spec.flags.includes('noscript')) return NOT_ALLOWED;
+    if (traits.isForbidden) return NOT_ALLOWED;
     const denied = this.environment.checkPermission?.(originalArgv);
     if (denied !== undefined) return denied;
-    const isWriteCommand = mayReplicate(spec);
+    const isWriteCommand = traits.mayReplicate;
     if (this.isReadOnly && isWriteCommand) return READ_ONLY;
     if (this.spaceError !== undefined) {
       if (spec.flags.includes('denyoom')) return error(this.spaceError);
@@ -148,12 +151,15 @@ export class CommandCalls implements CommandExecutor {
       validateRequest(request) ??
       rejectionInScript(spec, originalArgv, this.context);
     if (rejectionReply !== undefined) return rejectionReply;
-    if ('level' in spec && this.isTooNew(requiredLevel(spec, originalArgv))) return error(SYNTAX_ERROR);
+    if (checksLevels && 'level' in spec && this.isTooNew(requiredLevel(spec, originalArgv)))
+      return error(SYNTAX_ERROR);
     const onReply = this.observer?.onCall(spec, originalArgv);
     const missed = this.missingPages.length;
     if (missed === 0) this.calls++;
     else if (++this.speculativeCalls > Math.max(SPECULATIVE_CALLS_MAX, this.calls))
       throw new PageFault(this.missingPages);
+    if (traits.claimsAllKeys) this.environment.view.claimKeys('all');
+    else claimAccessedKeys(this.environment.view, request);
     const reply = this.dispatch(request);
     if (this.missingPages.length === 0) {
       recordUses(this.environment.view, request, this.context);
@@ -198,7 +204,6 @@ export class CommandCalls implements CommandExecutor {
   private dispatch(request: Request): Reply {
     const { environment, engine } = this;
     const { spec, argv: originalArgv } = request;
-    claimAccessedKeys(environment.view, request);
     const argv = rewriteArgsForScript(spec.name, originalArgv, environment.view);
     if (isRead(spec))
       return this.runCommand(request, () =>
@@ -259,7 +264,6 @@ export class CommandCalls implements CommandExecutor {
 
 /** Claims all keys that the command may access, including those that are not among its key arguments. */
 function claimAccessedKeys(view: View, { spec, argv, keys }: Request): void {
-  if (spec.policy?.request === 'all_shards' || spec.routing !== undefined) return view.claimKeys('all');
   view.claimKeys(keys);
   if (spec.keyPatterns === undefined) return;
   const patterns = spec.keyPatterns(argv);

@@ -142,9 +142,11 @@ export function pushError(host: LuaHost, state: LuaState, text: string, isAlread
   host.vm.setField(state, -2, 'ignore_error_stats_update');
 }
 
+const NON_ASCII = /[\u0080-\uffff]/;
+
 /** Converts a JavaScript string to the VM's representation, which has one character per UTF-8 byte. */
 function toByteString(text: string): string {
-  return Buffer.from(text).toString('latin1');
+  return NON_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text;
 }
 
 /** The inverse of `toByteString`. */

@@ -20,6 +20,8 @@ const TOO_MANY = 'too many return values at once; use unpack_one or unpack_limit
 export class Unpacker {
   private at = 0;
   private end = 0;
+  /** The address of `TOO_MANY`. Decoding writes no other C string. */
+  private tooManyAt = 0;
   private readonly openTables: OpenTable[] = [];
 
   constructor(
@@ -44,6 +46,7 @@ export class Unpacker {
     const isAll = limit === 0 && offset === 0;
     this.at = from + offset;
     this.end = from + length;
+    this.tooManyAt = vm.cString(TOO_MANY);
     let count = 0;
     for (; this.at < this.end && (isAll || count < limit); count++) this.unpackValue();
     if (isAll) return count;
@@ -82,7 +85,7 @@ export class Unpacker {
     const { vm } = this.host;
     const { state } = this;
     vm.charge(8);
-    vm.lua.luaL_checkstack(state, 3, vm.cString(TOO_MANY));
+    vm.lua.luaL_checkstack(state, 3, this.tooManyAt);
     this.requireBytes(1);
     const tag = vm.memory[this.at++]!;
     if (tag < 0x80 || tag >= 0xe0) vm.lua.lua_pushnumber(state, (tag << 24) >> 24);

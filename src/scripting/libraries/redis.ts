@@ -5,6 +5,7 @@
 import { usesRedis74Behavior } from '../../commands/core/feature-levels.js';
 import { formatDouble } from '../../resp/number.js';
 import type { Reply } from '../../resp/reply.js';
+import { fromLatin1 } from '../../util/bytes.js';
 import { sha1Hex } from '../../util/hashes.js';
 import { type CommandExecutor, countCopy, type LuaHost, type LuaLibrary } from '../lua-host.js';
 import { pushError, pushReply } from '../reply-conversion.js';
@@ -151,10 +152,11 @@ function readCommandArgs(host: LuaHost, state: LuaState): Buffer[] | string {
   if (count === 0) return 'Please specify at least one argument for this redis lib call';
   const argv = new Array<Buffer>(count);
   for (let at = 0; at < count; at++) {
-    const type = lua.lua_type(state, at + 1);
-    if (type === TYPE.string) argv[at] = countCopy(host, vm.bytes(state, at + 1)!);
+    const bytes = vm.stringArgument(state, at + 1);
+    if (bytes !== undefined) argv[at] = countCopy(host, bytes);
     // Lua's own conversion of numbers to strings would lose precision.
-    else if (type === TYPE.number) argv[at] = Buffer.from(formatDouble(lua.lua_tonumber(state, at + 1)));
+    else if (lua.lua_type(state, at + 1) === TYPE.number)
+      argv[at] = fromLatin1(formatDouble(lua.lua_tonumber(state, at + 1)));
     else return 'Lua redis lib command arguments must be strings or integers';
   }
   return argv;

@@ -80,6 +80,12 @@ export const READ_ONLY_MESSAGE = 'Attempt to modify a readonly table';
 export const HEAP_END_AT = 26556;
 /** A string's length is stored this many bytes before its first character. */
 export const LENGTH_BEFORE_TEXT = 4;
+export const STRING_HEADER_BYTES = 16;
+/** The offset in a `lua_State` of the pointer to the running function's first argument. */
+export const STACK_BASE_OFFSET = 12;
+/** A value on the stack starts with its number or pointer. */
+export const VALUE_BYTES = 16;
+export const VALUE_TYPE_OFFSET = 8;
 
 const MATCH_DEPTH_MAX = 1000;
 const TABLE_TYPE = 5;

@@ -19,8 +19,12 @@ import {
   MESSAGE_AT,
   READ_ONLY,
   READ_ONLY_MESSAGE,
+  STACK_BASE_OFFSET,
+  STRING_HEADER_BYTES,
   TABLE_FLAGS_OFFSET,
   TABLE_KIND_BITS,
+  VALUE_BYTES,
+  VALUE_TYPE_OFFSET,
 } from './lua-build.js';
 import type { LuaExports, LuaState } from './lua-exports.js';
 import type { Suspender } from './suspender.js';
@@ -79,7 +83,8 @@ export class LuaVm {
   ) {
     this.pendingStepsMax = suspender === undefined ? PENDING_STEPS_MAX : CHECK_STEPS;
     const { exports } = new Instance(module, this.imports(module));
-    this.lua = exports as unknown as LuaExports;
+    // Unlike the export objects of different instances, their copies have the same shape.
+    this.lua = { ...exports } as unknown as LuaExports;
     this.refreshViews();
     this.lua.fuel.value = STARTUP_FUEL;
     this.lua.emscripten_stack_init();
@@ -172,7 +177,9 @@ export class LuaVm {
 
   pushBytes(state: LuaState, bytes: Uint8Array): void {
     const at = this.allocateTemporary(bytes.length);
-    this.memory.set(bytes, at);
+    const { memory } = this;
+    if (bytes.length > LOOP_COPY_BYTES_MAX) memory.set(bytes, at);
+    else for (let i = 0; i < bytes.length; i++) memory[at + i] = bytes[i]!;
     this.pushWritten(state, at, bytes.length);
   }
 
@@ -233,7 +240,21 @@ export class LuaVm {
   /** Returns a copy of the string at `index`. The copy remains valid after the run. */
   bytes(state: LuaState, index: number): Buffer | undefined {
     const at = this.textAt(state, index);
-    if (at === 0) return undefined;
+    return at === 0 ? undefined : this.copyText(at);
+  }
+
+  /**
+   * Like `bytes`, for a positive index within the stack, but returns undefined for a number. It reads the stack directly,
+   * which saves two calls into the VM.
+   */
+  stringArgument(state: LuaState, index: number): Buffer | undefined {
+    const { memoryWords } = this;
+    const value = memoryWords[(state + STACK_BASE_OFFSET) >> 2]! + (index - 1) * VALUE_BYTES;
+    const isString = memoryWords[(value + VALUE_TYPE_OFFSET) >> 2] === TYPE.string;
+    return isString ? this.copyText(memoryWords[value >> 2]! + STRING_HEADER_BYTES) : undefined;
+  }
+
+  private copyText(at: number): Buffer {
     const length = this.lengthOf(at);
     const copy = Buffer.allocUnsafe(length);
     const { memory } = this;
