@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { releaseLocksCommand, type TxnCommand } from '../../src/slot/model/internal-commands.js';
+import { releaseLocksCommand, type TwoPhaseCommand } from '../../src/slot/model/internal-commands.js';
 import { type KeyLockSet, LockTable } from '../../src/slot/model/lock-table.js';
 import { encodeWriteSet } from '../../src/slot/state/write-set.js';
 import { decodeLock, encodeLock, KeyLocks, lockRecordName } from '../../src/slot/txn/key-locks.js';
@@ -13,7 +13,7 @@ import { argv } from './tiny-machine.js';
 
 const TXN_ID = '7.1.x.1';
 const KEY = Buffer.from('k');
-const LOCK: TxnCommand = { kind: 'lock', txnId: TXN_ID, waits: false, exclusive: [KEY], shared: [] };
+const LOCK: TwoPhaseCommand = { kind: 'lock', txnId: TXN_ID, waits: false, exclusive: [KEY], shared: [] };
 const RELEASE = releaseLocksCommand(TXN_ID);
 
 /** Returns the replies, excluding those to internal commands. */
@@ -146,9 +146,9 @@ test('requests that wait for a key run right after the entry that releases it', 
 test('a shared lock allows reads, blocks writes and does not overtake a waiting lock', async () => {
   const group = new GroupHarness(1);
   const leader = await group.elect();
-  const submit = (command: string | TxnCommand, session: string): void =>
+  const submit = (command: string | TwoPhaseCommand, session: string): void =>
     group.submit(leader, 'write', command, { session });
-  const share = (txnId: string): TxnCommand => ({ ...LOCK, txnId, exclusive: [], shared: [KEY] });
+  const share = (txnId: string): TwoPhaseCommand => ({ ...LOCK, txnId, exclusive: [], shared: [KEY] });
   group.submit(leader, 'write', 'set k v');
   submit(share('one'), 'one');
   submit(share('two'), 'two');
@@ -228,7 +228,7 @@ test("a transaction's write set is applied once, even if finish is repeated", as
   const leader = await group.elect();
   const record = { kind: 'string', value: Buffer.from('done'), expireAtMs: undefined } as const;
   const writeSet = encodeWriteSet({ records: new Map([['k', record]]), generations: [] }, 1024)!;
-  const finish: TxnCommand = { kind: 'finish', txnId: TXN_ID, writeSet };
+  const finish: TwoPhaseCommand = { kind: 'finish', txnId: TXN_ID, writeSet };
   for (const command of [LOCK, finish, 'set k later', finish]) {
     group.submit(leader, 'write', command);
     await group.settle();

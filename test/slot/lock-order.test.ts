@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { pause } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
-import { releaseLocksCommand, type TxnCommand } from '../../src/slot/model/internal-commands.js';
+import { releaseLocksCommand, type TwoPhaseCommand } from '../../src/slot/model/internal-commands.js';
 import { pick } from '../sim/scenario.js';
 import { formatOutcome, GroupHarness, SETTINGS } from './group-harness.js';
 import { argv, tinyMachine } from './tiny-machine.js';
@@ -79,7 +79,7 @@ async function writeKeys(group: GroupHarness, areCached: boolean): Promise<Clien
 
 function transaction(group: GroupHarness, number: number, waits = false) {
   const txnId = `7.1.x.${number}`;
-  const send = (command: TxnCommand) => group.submit(group.leader, 'write', command, { session: txnId });
+  const send = (command: TwoPhaseCommand) => group.submit(group.leader, 'write', command, { session: txnId });
   return {
     lock: (key: string) => send({ kind: 'lock', txnId, waits, exclusive: argv(key), shared: [] }),
     release: () => send(releaseLocksCommand(txnId)),

@@ -33,7 +33,8 @@ import { WithHandles } from './with-handles.js';
 export const tinyMachine: StateMachine<string> = {
   read: runRead,
   readInternal: (view, command) => formatReply(readInternalCommand(view, command)),
-  applyInternal: (txn, command) => formatReply(applyInternalCommand(txn, command)),
+  applyInternal: (txn, command) =>
+    formatReply(applyInternalCommand(txn, command, () => assert.fail('no effects'))),
   apply(txn, argv, ctx) {
     try {
       return { reply: runWrite(txn, argv, ctx), failed: false };

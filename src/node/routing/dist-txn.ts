@@ -25,6 +25,10 @@ export interface DistTxn {
 }
 
 export function unitsOf({ commands, unitSizes }: DistTxn): readonly (readonly TableCommand[])[] {
+  if (unitSizes === undefined) return [commands];
   let end = 0;
-  return unitSizes?.map((size) => commands.slice(end, (end += size))) ?? [commands];
+  return unitSizes.map((size) => {
+    end += size;
+    return commands.slice(end - size, end);
+  });
 }

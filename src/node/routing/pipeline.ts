@@ -184,7 +184,8 @@ export class Pipeline {
     let [count, at] = [0, 0];
     for (; (isComplete || outcome.isPrefix) && at < replies.length; count++) {
       const unit = units[count]!;
-      this.complete(unit, { kind: 'done', replies: replies.slice(at, (at += unit.commands.length)) });
+      this.complete(unit, { kind: 'done', replies: replies.slice(at, at + unit.commands.length) });
+      at += unit.commands.length;
     }
     const isTransient =
       outcome.kind === 'rejected' && (outcome.reason === 'timeout' || outcome.reason === 'noLeader');

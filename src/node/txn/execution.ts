@@ -8,7 +8,7 @@
 import type { TableInfo } from '../../cluster/topology.js';
 import { isRead, lookupCommand } from '../../commands/core/command-table.js';
 import type { Reply } from '../../resp/reply.js';
-import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env.js';
+import { type Env, isLoopBudgetSpent, LOOP_BUDGET_MS, yieldToEventLoop } from '../../runtime/env.js';
 import { type Random, seededRandom } from '../../runtime/random.js';
 import { hasFlag, ONE_SLOT } from '../../slot/model/call-flags.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
@@ -56,6 +56,7 @@ export class Execution implements Suspension {
   private source!: UnitSource;
   private readonly loaded = new Set<Participant>();
   private readonly random: Random;
+  private sliceStartMs = 0;
   private seed = 0;
   private draws: Random | undefined;
 
@@ -125,7 +126,7 @@ export class Execution implements Suspension {
       const result = this.runCommand(unit[at]!, true);
       if (result instanceof Promise) return this.finishUnit(result, at, unit, replies);
       replies.push(result);
-      if (at + 1 < unit.length && !this.isReadOnly && this.shouldYield())
+      if (at + 1 < unit.length && !this.isReadOnly && isLoopBudgetSpent(this.deps.env))
         return this.finishUnit(
           this.yield().then(() => replies.pop()!),
           at,
@@ -145,7 +146,7 @@ export class Execution implements Suspension {
     const reply = await pending;
     replies.push(reply);
     for (const command of unit.slice(at + 1)) {
-      if (this.shouldYield()) await this.yield();
+      if (isLoopBudgetSpent(this.deps.env)) await this.yield();
       const result = this.runCommand(command, true);
       replies.push(result instanceof Promise ? await result : result);
     }
@@ -159,6 +160,7 @@ export class Execution implements Suspension {
       if (stallMs > 0) return this.announce(stallMs).then(() => this.runCommand(command, false));
     }
     this.draws = undefined;
+    this.sliceStartMs = Number.POSITIVE_INFINITY;
     const txn = this.txnFor(command.tableId);
     const noticeCount = txn.notices.length;
     const savepoint = this.savepoint();
@@ -235,8 +237,11 @@ export class Execution implements Suspension {
 
   // The `Suspension` of scripts.
 
+  /** A script starts over when it first yields, so it gets a whole slice of its own. */
   shouldYield(): boolean {
-    return isLoopBudgetSpent(this.deps.env);
+    const loopMs = this.deps.env.loopIterationMs();
+    this.sliceStartMs = Math.min(this.sliceStartMs, loopMs);
+    return loopMs - this.sliceStartMs >= LOOP_BUDGET_MS;
   }
 
   async yield(): Promise<void> {

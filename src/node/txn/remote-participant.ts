@@ -32,7 +32,8 @@ export class RemoteParticipant extends FetchedRows implements Participant {
 
   /** Takes the reply to `grant` or `fetch`. */
   onFetched(reply: Reply, { heads, keys }: DeclaredKeys, pages: readonly PageId[] = []): void {
-    if (reply.kind === 'error' && reply.text.startsWith('LOADING')) return void (this.refusal = reply);
+    if (reply.kind === 'error' && reply.text.startsWith('LOADING')) this.refusal = reply;
+    if (this.refusal !== undefined) return;
     if (reply.kind !== 'array') throw new AttemptLost();
     const [stampMs, keyCount, hasLocks] = reply.items.slice(0, 3).map(numberIn);
     this.stampMs = stampMs!;

@@ -6,7 +6,7 @@
  * Until its batch commits, a transaction has had no effect, and can be rejected or run again.
  */
 import type { Reply } from '../../resp/reply.js';
-import { pause } from '../../runtime/env.js';
+import { isLoopBudgetSpent, pause } from '../../runtime/env.js';
 import { STAGE } from '../../runtime/loop-stages.js';
 import type { Notice } from '../../slot/model/txn.js';
 import type { RejectionReason } from '../../slot/requests/request.js';
@@ -194,7 +194,7 @@ export class TxnQueue {
         const budget = new ReplyBudget();
         for (const unit of txn.units) {
           if (result.replies.length > 0 && (txn.runsAlone || budget.isSpent(result.replies))) break;
-          if (execution.shouldYield() && results.length + result.replies.length > 0) await execution.yield();
+          if (isLoopBudgetSpent(env) && results.length + result.replies.length > 0) await execution.yield();
           const hasWritten = execution.run(unit, txn, result.replies);
           if (hasWritten instanceof Promise ? await hasWritten : hasWritten) result.hasWritten = true;
           else if (budget.dropsLast(result.replies, unit.length)) break;

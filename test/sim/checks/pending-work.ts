@@ -16,7 +16,7 @@ export function pendingWork(node: Node): readonly string[] {
   note('forwarded requests', node['forwarder']['outstanding'].size);
   note('batches being written to disk', node['store']['scheduler']['batchesInFlight']);
   note('slots that wait to propose', node['store']['scheduler']['waitingToPropose'].size);
-  note('cross-slot transactions in progress', node['distTxns']['inProgress'].size);
+  note('cross-slot transactions in progress', node['distTxns']['twoPhase']['inProgress'].size);
   for (const slot of node.replicas.all) {
     const { groupId } = slot.descriptor;
     note(`requests of group ${groupId}`, slot.requests.outstanding);
