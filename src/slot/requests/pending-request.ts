@@ -40,7 +40,7 @@ export type RequestState =
   | 'readIndexQueued'
   /** A read that is waiting for its read index round to complete. */
   | 'readIndexPending'
-  /** A read that is waiting for earlier writes of the same session. */
+  /** A read that is waiting for earlier requests of the same session. */
   | 'parked'
   /** A read that is waiting for its read index to be applied and for the slot to be scheduled. */
   | 'ready'
@@ -65,7 +65,7 @@ const NEXT_STATES: Readonly<Record<RequestState, readonly RequestState[]>> = {
   parked: ['ready', 'completed', 'beforeWrite', 'unconfirmed'],
   // After an attempt, a read may have to wait for slot time, for the disk, or for another read index if the
   // lease has expired.
-  ready: ['completed', 'ready', 'loading', 'readIndexQueued', 'beforeWrite', 'unconfirmed'],
+  ready: ['completed', 'ready', 'parked', 'loading', 'readIndexQueued', 'beforeWrite', 'unconfirmed'],
   loading: ['ready', 'completed', 'beforeWrite', 'unconfirmed'],
   beforeWrite: ['completed', 'unconfirmed'],
   unconfirmed: ['completed'],
@@ -159,7 +159,7 @@ export class PendingRead<R> extends BasePendingRequest<R> {
 /**
  * Keeps the requests of one session (one client connection) to one slot in order.
  *
- * A read waits for the session's earlier writes. A write normally does not wait for earlier reads: any that
+ * A read waits for the session's earlier requests. A write normally does not wait for earlier reads: any that
  * are still pending run immediately before the write is applied (`slot/requests/reads.ts`). The exception is
  * *barriers*, reads that would block the whole slot if they ran at that point. These are reads of all keys,
  * reads that are waiting for the disk, and reads that a lock has overtaken.
@@ -173,6 +173,8 @@ export class SessionOrder<R> {
    */
   writesQueued = 0;
   writesSettled = 0;
+  /** True if a read may be waiting for an earlier read. */
+  hasParkedRead = false;
   /** A write that is waiting behind a barrier, and all requests that arrived after it. */
   readonly held: PendingRequest<R>[] = [];
   /** The reads in arrival order. A completed read is removed when it reaches the front. */
@@ -193,6 +195,16 @@ export class SessionOrder<R> {
     const { reads } = this;
     while (reads[0]?.isPending === false) reads.shift();
     return reads;
+  }
+
+  /** Returns true if this read would take effect before an earlier one. Internal commands need no order. */
+  hasUnrunReadBefore(read: PendingRead<R>): boolean {
+    if (this.pendingReadCount === 1 || read.request.body.kind === 'step') return false;
+    for (const earlier of this.pendingReads()) {
+      if (earlier === read) return false;
+      if (earlier.isPending && earlier.unconfirmedReplies === undefined) return true;
+    }
+    return false;
   }
 
   /** Returns the pending reads that no queued write follows. */

@@ -218,7 +218,8 @@ export class Reads<R> {
     if (read.progress !== undefined) this.slot.loader.onAttempt(read.progress);
     try {
       const replies = this.execute(read.request.body, read.nowMs, read.progress ?? NO_PROGRESS, read);
-      if (read.leased && !this.leaseHolds()) this.confirmLeadership(read, replies);
+      if (read.sessionOrder.hasUnrunReadBefore(read)) this.waitForEarlierRead(read);
+      else if (read.leased && !this.leaseHolds()) this.confirmLeadership(read, replies);
       else this.requests.settleRead(read, { kind: 'done', replies });
     } catch (error) {
       if (!(error instanceof PageFault)) throw error;
@@ -267,6 +268,15 @@ export class Reads<R> {
     stats.keysFound += view.hits;
     stats.keysMissed += view.misses;
     return replies;
+  }
+
+  /** The attempt has only loaded the read's data. Large values are not kept, because the earlier read may need the room. */
+  private waitForEarlierRead(read: PendingRead<R>): void {
+    if (read.progress?.restarts !== undefined) {
+      this.slot.loader.release(read);
+      read.progress = undefined;
+    }
+    this.requests.parkBehindRead(read);
   }
 
   /** A client's read waits on the leader, because a retry could be overtaken by the session's next write. */

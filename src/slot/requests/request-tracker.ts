@@ -337,6 +337,25 @@ export class RequestTracker<R> {
     this.markAsBarrier(read);
   }
 
+  parkBehindRead(read: PendingRead<R>): void {
+    read.transitionTo('parked');
+    read.sessionOrder.hasParkedRead = true;
+    this.trackDeadline(read);
+  }
+
+  /** Wakes the parked reads that no longer follow an unfinished one. */
+  private wakeParkedReads(sessionOrder: SessionOrder<R>): void {
+    sessionOrder.hasParkedRead = false;
+    let isNext = true;
+    for (const read of sessionOrder.pendingReads()) {
+      if (!read.isPending) continue;
+      isNext &&= read.state === 'parked' && read.writesBefore <= sessionOrder.writesSettled;
+      if (isNext) this.markReady(read);
+      else sessionOrder.hasParkedRead ||= read.state === 'parked';
+    }
+    this.slot.wake();
+  }
+
   /** Queues a read that could not finish for another attempt. */
   retryRead(read: PendingRead<R>): void {
     if (this.mayWaitAgain(read)) this.markReady(read);
@@ -354,6 +373,7 @@ export class RequestTracker<R> {
     if (outcome.kind === 'done') this.recordProgress();
     this.releaseRead(read);
     this.complete(read, outcome);
+    if (read.sessionOrder.hasParkedRead) this.wakeParkedReads(read.sessionOrder);
     if (read.sessionOrder.held.length > 0) this.admission.onReadCompleted(read.sessionOrder);
   }
 

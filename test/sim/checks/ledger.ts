@@ -4,16 +4,30 @@
  * An acknowledged write must be committed and applied by the time its reply reaches the client. No write may
  * be logged twice, because a write is retried only if it is known not to be in the log. A rejected write must never be
  * logged.
+ *
+ * A transaction logs only its final changes, so its writes count as logged once all the parts of its batch are.
  */
+import { TxnQueue } from '../../../src/node/txn/txn-queue.js';
+import type { InternalCommand } from '../../../src/slot/model/internal-commands.js';
 import type { CommandEntry } from '../../../src/slot/model/log-entry.js';
-import { bodyToCommands } from '../../../src/slot/model/request-body-codec.js';
 import type { Outcome } from '../history.js';
 import type { Reporter } from './reporter.js';
 
 /** Matches the values that `Workload` generates: a session name, a dot or dash, and a number. */
 const UNIQUE_VALUE = /^c\d+s\d+[.-]\d+/;
 
+/** The values of each batch that has begun to commit, by its id. */
+const batches = new Map<string, readonly string[]>();
+const commitBatch = TxnQueue.prototype['commit'];
+TxnQueue.prototype['commit'] = function (results, execution, slots) {
+  const commands = results.flatMap(({ txn, replies }) => txn.units.flat().slice(0, replies.length));
+  const values = commands.flatMap(({ argv }) => [...uniqueValuesOf(argv.map(latin1))]);
+  if (values.length > 0 && 'id' in slots) batches.set(String(slots.id), values);
+  commitBatch.call(this, results, execution, slots);
+};
+
 export class Ledger {
+  private readonly partCounts = new Map<string, number>();
   private readonly logged = new Set<string>();
   private readonly rejected = new Set<string>();
 
@@ -22,9 +36,20 @@ export class Ledger {
   /** Called when the first replica applies an entry. */
   applied(entry: CommandEntry): void {
     for (const body of entry.bodies) {
-      for (const argv of bodyToCommands(body))
+      if (body.kind === 'step') this.stepApplied(body.command);
+      else for (const argv of body.commands)
         for (const value of uniqueValuesOf(argv.map(latin1))) this.recordLogged(value);
     }
+  }
+
+  private stepApplied(command: InternalCommand): void {
+    if (command.kind !== 'part' && command.kind !== 'commit') return;
+    const { txnId } = command;
+    const count = (this.partCounts.get(txnId) ?? 0) + 1;
+    this.partCounts.set(txnId, count);
+    if (command.kind === 'part' && count < command.groupIds.length) return;
+    for (const value of new Set(batches.get(txnId))) this.recordLogged(value);
+    batches.delete(txnId);
   }
 
   /** Called when a client learns the outcome of a command. */

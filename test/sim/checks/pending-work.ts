@@ -4,6 +4,7 @@
  * idle cluster.
  */
 import type { Node } from '../../../src/node/node.js';
+import { COMMITTED_PREFIX, listParts } from '../../../src/slot/txn/part.js';
 import { listTxnRecords } from '../../../src/slot/txn/txn-records.js';
 import { isLoading, queuedEntries } from './peek.js';
 
@@ -16,13 +17,16 @@ export function pendingWork(node: Node): readonly string[] {
   note('forwarded requests', node['forwarder']['outstanding'].size);
   note('batches being written to disk', node['store']['scheduler']['batchesInFlight']);
   note('slots that wait to propose', node['store']['scheduler']['waitingToPropose'].size);
-  note('cross-slot transactions in progress', node['distTxns']['twoPhase']['inProgress'].size);
+  note('transactions', node['distTxns']['pendingCount']);
+  note('two-phase commits in progress', node['distTxns']['twoPhase']['inProgress'].size);
   for (const slot of node.replicas.all) {
     const { groupId } = slot.descriptor;
     note(`requests of group ${groupId}`, slot.requests.outstanding);
     note(`requests of group ${groupId} that wait for a lock`, slot.admission.lockQueue.size);
     note(`locks in group ${groupId}`, [...slot.state.locks.lockHolders].length);
     note(`transaction records in group ${groupId}`, listTxnRecords(slot.state.internal).length);
+    note(`remembered commits in group ${groupId}`, listParts(slot.state.internal, COMMITTED_PREFIX).length);
+    note(`grants of group ${groupId}`, Number(slot.admission.lockQueue.grants.blocksWrites));
     note(`entries of group ${groupId} to be applied`, queuedEntries(slot));
     note(`loads of group ${groupId}`, isLoading(slot) ? 1 : 0);
   }
