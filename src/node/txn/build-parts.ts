@@ -12,7 +12,7 @@ import type { TableTxn } from './table-txn.js';
 
 /** Writing a small record costs a replica less than running even one command, and needs no read. */
 const SMALL_RECORD_BYTES = 512;
-const NO_CHANGES = Buffer.alloc(1);
+const NO_CHANGES = encodeWriteSet({ records: new Map(), generations: [] }, 0)!;
 
 interface SlotChanges {
   readonly records: Map<string, KeyRecord | undefined>;
