@@ -9,7 +9,7 @@ import type { Layout } from '../util/layout.js';
 
 export const PEER_MESSAGES = {
   // Tag 85 is retired.
-  control: { 0: 'heartbeat', 1: 'raft', 80: 'clock', 87: 'usage' },
+  control: { 0: 'heartbeat', 1: 'raft', 80: 'clock', 87: 'usage', 91: 'scripts' },
   sync: { 1: 'raft' },
   ack: { 1: 'raft' },
   request: { 1: 'request', 80: 'pubsub', 86: 'consistency', 88: 'accesses' },

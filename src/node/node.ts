@@ -46,6 +46,7 @@ import { LeaderCache } from './routing/leader-cache.js';
 import { Router } from './routing/router.js';
 import { SessionQueue } from './routing/session-queue.js';
 import type { NodeObserver, NodeRuntime } from './runtime.js';
+import { LongScripts } from './scripts/long-scripts.js';
 import { IndexMaintenance } from './search/index-maintenance.js';
 import { Tracer } from './stats/tracer.js';
 import { Store, type StoreHooks } from './store.js';
@@ -96,6 +97,7 @@ export class Node implements SessionDeps {
    */
   readonly incarnation: string;
   readonly scripts: ScriptManager;
+  readonly longScripts: LongScripts;
   readonly readiness = new Readiness(this);
   stopping = false;
   private readonly peers: Peers;
@@ -144,6 +146,7 @@ export class Node implements SessionDeps {
     const shared = { env, files, fatal, engine, binlog, checkpointer, replicas, node: this };
     const tracer = Tracer.create(runtime);
     this.distTxns = new Transactions({ ...shared, stateMachine, settings: settings.slot });
+    this.longScripts = new LongScripts(env, this, peers);
     this.forwarder = new Forwarder(env, peers, replicas, this, settings.router, tracer);
     this.pubsub = new PubSub(env, peers, this, view.settings);
     this.accessHistories = new AccessHistories({ ...shared, transport: peers });
@@ -207,6 +210,7 @@ export class Node implements SessionDeps {
       this.diskMonitor,
       this.groupMaintenance,
       this.distTxns,
+      this.longScripts,
     ];
   }
 
@@ -217,6 +221,7 @@ export class Node implements SessionDeps {
       clock: (from, message) => this.clusterClock.onMessage(from, message),
       accesses: (from, message) => this.accessHistories.onMessage(from, message),
       usage: (_, message) => this.sizeLimits.onMessage(message),
+      scripts: (from, message) => this.longScripts.onMessage(from, message),
       request: (from, message) => this.forwarder.onRequest(from, message),
       reply: (from, message) => this.forwarder.onReply(message, from),
       pubsub: (from, message) => this.pubsub.onMessage(from, message),

@@ -24,6 +24,7 @@ const ADVICE: readonly (readonly [names: string, advice: string])[] = [
   ['user aclfile acl-pubsub-default', 'users are stored in the cluster; create them with ACL SETUSER'],
   ['bind', 'use host, which takes one address (0.0.0.0 for all interfaces)'],
   ['dir', 'use data-dir'],
+  ['lua-time-limit', 'use busy-reply-threshold'],
   ['maxclients', 'use max-clients'],
   ['loglevel', 'use log-level (debug, info, warn or error)'],
   [
@@ -93,7 +94,7 @@ const ADVICE: readonly (readonly [names: string, advice: string])[] = [
     `*-max-listpack-* *-max-ziplist-* set-max-intset-entries list-compress-depth hll-sparse-max-bytes stream-node-max-*
      lazyfree-* activedefrag active-defrag-* active-expire-effort activerehashing hz dynamic-hz jemalloc-bg-thread disable-thp
      oom-score-adj* tcp-backlog tcp-keepalive always-show-logo set-proc-title proc-title-template locale-collate
-     lua-time-limit busy-reply-threshold sanitize-dump-payload enable-protected-configs crash-* shutdown-*`,
+     sanitize-dump-payload enable-protected-configs crash-* shutdown-*`,
     'it tunes Redis internals and has no equivalent in Talus; remove it',
   ],
 ];

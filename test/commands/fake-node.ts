@@ -192,6 +192,10 @@ export class FakeSession implements Session {
     this.calls.push('earlier commands');
   }
 
+  async killScripts(): Promise<'none'> {
+    return 'none';
+  }
+
   waitForReplicas(needed: number, timeoutMs: number): Promise<{ count: number; isCommitted: boolean }> {
     this.calls.push(`replicas ${needed} ${timeoutMs}`);
     return Promise.resolve({ count: 2, isCommitted: true });

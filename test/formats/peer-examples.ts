@@ -7,6 +7,7 @@ import {
   encodeReplyMessage,
   encodeRequest,
 } from '../../src/node/routing/wire.js';
+import { decodeScriptMessage, encodeScriptMessage } from '../../src/node/scripts/messages.js';
 import { integer } from '../../src/resp/reply.js';
 import { decodeClockMessage, encodeClockMessage } from '../../src/rpc/codec/clock-codec.js';
 import { decodeHeartbeat, encodeHeartbeat } from '../../src/rpc/codec/heartbeat-codec.js';
@@ -103,10 +104,13 @@ export const PEER_EXAMPLES = {
     done: [
       { requestId, replies: [payload] },
       { requestId, replies: [], at },
+      { requestId, replies: [], at, otherParts: [{ groupId: 300, at }] },
     ],
     rejected: [
       { ...leader, reason: 'busy' },
       { ...leader, reason: 'moved', range },
+      { ...leader, reason: 'scriptBusy' },
+      { ...leader, reason: 'functionBusy' },
     ],
     unknown: [{ requestId }],
     leader: [leader],
@@ -125,6 +129,12 @@ export const PEER_EXAMPLES = {
       },
     ],
     term: [{ requestId, progress: { committedIndex: 2, isFinal: true } }],
+  }),
+  scripts: examples(encodeScriptMessage, decodeScriptMessage, {
+    running: [{ session: 's' }],
+    busy: [{ txnId: 't', groupIds: [2, 300], isFunction: true }],
+    kill: [{ requestId, tableIds: [0, 300], isFunction: false }],
+    killReply: [{ requestId, result: 'killed' }],
   }),
   snapshot: examples(encodeSnapshotMessage, decodeSnapshotMessage, {
     begin: [{ transferId, groupId: 1, from: 2, to: 3, term: 4, meta }],

@@ -96,15 +96,6 @@ const RACES: Readonly<Record<string, Race>> = {
   },
 };
 
-/** Makes each machine the leader of one slot, in order. */
-async function placeLeaders(cluster: ScriptedFailover, machines: readonly number[]): Promise<void> {
-  await cluster.settle();
-  for (const [at, slot] of cluster.leaders.entries())
-    slot.transferLeadershipTo(cluster.nodeId(machines[at]!));
-  await cluster.pass(100);
-  await cluster.settle();
-}
-
 async function play(cluster: ScriptedFailover, race: Race): Promise<void> {
   const allowed = race.allowed.map((replies) => JSON.stringify(replies));
   const [first, second] = [cluster.connect(1), cluster.connect(2)];
@@ -128,7 +119,7 @@ for (const [name, race] of Object.entries(RACES))
         [1, 2],
         [2, 1],
       ]) {
-        await placeLeaders(cluster, leaders);
+        await cluster.placeLeaders(leaders);
         await play(cluster, race);
       }
     }),

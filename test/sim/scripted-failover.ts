@@ -94,6 +94,15 @@ export class ScriptedFailover {
     await this.settle();
   }
 
+  /** Makes the machines the leaders of the first slots, in order. */
+  async placeLeaders(machines: readonly number[]): Promise<void> {
+    await this.settle();
+    const { leaders } = this;
+    for (const [at, machine] of machines.entries()) leaders[at]!.transferLeadershipTo(this.nodeId(machine));
+    await this.pass(100);
+    await this.settle();
+  }
+
   /** Holds back everything that one machine sends to the others. */
   clog(from: number, ...others: number[]): void {
     for (const to of others) this.sim.network.clog(this.nodeId(from), this.nodeId(to));

@@ -1,6 +1,6 @@
 /** Tests that WAIT and WAITAOF tell the truth about async tables across failovers, splits, merges and moves. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { ASYNC_TABLE } from './async-workload.js';
 import {
   asyncTable,
@@ -119,4 +119,50 @@ test('WAITAOF covers async writes after the connection has selected a quorum tab
     assert.deepEqual(await client.run('SELECT 0', 'WAITAOF 1 0 0'), ['OK', [0, 0]]);
     await client.run(`SELECT ${ASYNC_TABLE}`, 'SET a v', 'SELECT 0');
     assert.deepEqual(await client.run('WAITAOF 1 2 0'), [[1, 2]]);
+  }));
+
+/** Machine 2 leads both slots. Machine 3 then no longer receives the entries of one of them. */
+function starveFollower({ mock }: TestContext, cluster: ScriptedFailover, groupId: number): () => void {
+  const { replicas } = cluster.sim.machines[2]!.node!;
+  const receiveAll = replicas.receiveAll.bind(replicas);
+  const starved = mock.method(replicas, 'receiveAll', (frames: Parameters<typeof receiveAll>[0]) =>
+    receiveAll([...frames].filter((frame) => frame.groupId !== groupId)),
+  );
+  return () => starved.mock.restore();
+}
+
+const LARGE_REPLY = `EVAL redis.call('MSET','a',1,'b',1)return('x'):rep(6e5) 2 a b`;
+
+for (const table of ['0', ASYNC_TABLE])
+  for (const [name, command] of [
+    ['MSET', 'MSET a 1 b 1'],
+    ['a script with a large reply', LARGE_REPLY],
+  ] as const)
+    test(`WAIT after ${name} in table ${table} has the lowest count among its slots`, (context) =>
+      withScriptedFailover({ slots: 2, asyncTable: asyncTable(2) }, async (cluster) => {
+        const { groups } = cluster.sim.machines[0]!.node!.topology().table(table)!;
+        for (const machine of [1, 2])
+          for (const { groupId } of groups) {
+            await cluster.lead(2);
+            const client = cluster.connect(machine);
+            const restore = starveFollower(context, cluster, groupId);
+            const replies = await client.run(`SELECT ${table}`, command, 'WAIT 2 50');
+            assert.equal(replies.at(-1), 1);
+            restore();
+            assert.deepEqual(await client.run('WAIT 2 0'), [2]);
+          }
+      }));
+
+test('a cross-slot write in an async table does not count as lost after a failover', () =>
+  withAsyncTable(async (cluster, client) => {
+    assert.deepEqual(await client.run('MSET a 1 b 1'), ['OK']);
+    await cluster.crash(2);
+    await compactLogs(cluster);
+    assert.deepEqual(await client.run('WAIT 2 0', 'MGET a b'), [2, ['1', '1']]);
+  }));
+
+test('a cross-slot write does not hide a lost write to a slot other than its anchor', () =>
+  withAsyncTable(async (cluster, client) => {
+    await loseWrite(cluster, client, 'b');
+    assert.deepEqual(await client.run('MSET a 1 {b}2 1', 'WAIT 1 0'), ['OK', 0]);
   }));

@@ -11,6 +11,7 @@ import { type AckReply, type AckSource, AckWaiters } from '../../src/slot/reques
 function ackSource(...matches: number[]): AckSource {
   return {
     status: { term: 7, commitIndex: 8, configuration: { voters: [1, 2, 3], votersOutgoing: [] } },
+    lastIndex: 9,
     peers: matches.map((match, at) => ({ id: at + 2, match }) as PeerProgress),
     containsEntry: (index, term) => index === 9 && term === 7,
   };

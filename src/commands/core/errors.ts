@@ -50,3 +50,8 @@ export function wrongSubcommandUse(container: string, subcommand: Buffer): strin
   const name = quoteArg(subcommand);
   return `ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container.toUpperCase()} HELP.`;
 }
+
+export const SCRIPT_BUSY =
+  'BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.';
+export const FUNCTION_BUSY =
+  'BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.';

@@ -26,7 +26,7 @@ import {
 import {
   checkFlushMode,
   checkKeyCount,
-  nothingToKill,
+  killScripts,
   parseScriptInput,
   SCRIPT_READ_SPEC,
   SCRIPT_WRITE_SPEC,
@@ -297,7 +297,7 @@ const kill = {
   complexity: 'O(1)',
   arity: 2,
   ...flagsAndCategories('scripting', ['noscript', 'allow_busy']),
-  local: nothingToKill,
+  local: (session) => killScripts(session, true),
 } as const satisfies LocalCommand;
 
 const help = {
@@ -318,7 +318,7 @@ const help = {
       'STATS',
       '    Return the number of libraries and functions.',
       'KILL',
-      '    Always return NOTBUSY: functions are stopped by their execution budget instead.',
+      '    Kill the functions that are running on any node, and discard their writes.',
       'FLUSH [ASYNC|SYNC]',
       '    Delete all libraries.',
       'DUMP',

@@ -17,9 +17,10 @@ import {
   type ReadCommand,
   type WriteCommand,
 } from '../core/command-spec.js';
-import { NO_SCRIPT, SYNTAX_ERROR } from '../core/errors.js';
+import { FUNCTION_BUSY, NO_SCRIPT, SCRIPT_BUSY, SYNTAX_ERROR } from '../core/errors.js';
 import { countedKeys, keys } from '../core/key-specs.js';
 import { helpReply } from '../core/text-replies.js';
+import type { Session } from '../server/session.js';
 import type { ScriptFlag, ScriptInput } from './script-engine.js';
 import { parseScriptHeader } from './shebang.js';
 
@@ -223,11 +224,12 @@ export function checkFlushMode(args: Args, message: string): void {
   if (!isKnown || args.length > 3) throw new CommandError(message);
 }
 
-/**
- * The reply of SCRIPT KILL and FUNCTION KILL. A script blocks the event loop until it ends, so none can be
- * running when these commands execute.
- */
-export const nothingToKill = (): Reply => error('NOTBUSY No scripts in execution right now.');
+/** Implements SCRIPT KILL and FUNCTION KILL. A killed script's writes are discarded, so none is UNKILLABLE. */
+export async function killScripts(session: Session, isFunction: boolean): Promise<Reply> {
+  const result = await session.killScripts(isFunction);
+  if (result === 'otherKind') return error(isFunction ? SCRIPT_BUSY : FUNCTION_BUSY);
+  return result === 'killed' ? OK : error('NOTBUSY No scripts in execution right now.');
+}
 
 const kill = {
   ...COMMON,
@@ -236,7 +238,7 @@ const kill = {
   complexity: 'O(1)',
   arity: 2,
   ...flagsAndCategories('scripting', ['noscript', 'allow_busy']),
-  local: nothingToKill,
+  local: (session) => killScripts(session, false),
 } as const satisfies LocalCommand;
 
 const debug = {
@@ -247,8 +249,7 @@ const debug = {
   complexity: 'O(1)',
   arity: 3,
   ...flagsAndCategories('scripting', ['noscript']),
-  local: (_session, args) =>
-    isKeyword(args[2]!, 'no') ? OK : error('ERR SCRIPT DEBUG is not supported: scripts run on all replicas'),
+  local: (_session, args) => (isKeyword(args[2]!, 'no') ? OK : error('ERR SCRIPT DEBUG is not supported')),
 } as const satisfies LocalCommand;
 
 const help = {
@@ -268,7 +269,7 @@ const help = {
       'FLUSH [ASYNC|SYNC]',
       '    Remove all scripts from the script cache.',
       'KILL',
-      '    Always return NOTBUSY: scripts are stopped by their execution budget instead.',
+      '    Kill the scripts that are running on any node, and discard their writes.',
       'LOAD <script>',
       '    Load a script into the script cache without executing it.',
     ]),

@@ -110,6 +110,8 @@ export interface Session {
     timeoutMs: number,
     needsCommit?: boolean,
   ): Promise<{ count: number; isCommitted: boolean }>;
+  /** Kills the long-running scripts, or functions, in the tables that this connection's FLUSHALL would empty. */
+  killScripts(isFunction: boolean): Promise<KillResult>;
   /** Resolves when the commands that precede this one in the pipeline have completed. */
   waitForEarlierCommands(): Promise<void>;
   /** Whether the selected table acknowledges writes before they are synced to disk. */
@@ -253,3 +255,6 @@ export interface ClusterRangeView {
   readonly followerNodeIds: readonly number[];
   readonly term: number;
 }
+
+/** `otherKind` means that a function is running although a script was to be killed, or the reverse. */
+export type KillResult = 'killed' | 'otherKind' | 'none';

@@ -10,6 +10,7 @@ import type { SizeLimits } from '../limits/size-limits.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { LeaderCache } from '../routing/leader-cache.js';
 import type { Router } from '../routing/router.js';
+import type { LongScripts } from '../scripts/long-scripts.js';
 import type { CommandCosts } from '../stats/command-costs.js';
 import type { CommandStats } from '../stats/command-stats.js';
 import type { LatencySpikes } from '../stats/latency-spikes.js';
@@ -36,6 +37,8 @@ export interface SessionDeps {
   readonly sizeLimits?: Pick<SizeLimits, 'change' | 'usedBytes'> | undefined;
   /** Absent while the node is loading its data. */
   readonly search?: SearchService | undefined;
+  /** Absent while the node is loading its data. */
+  readonly longScripts?: Pick<LongScripts, 'kill'> | undefined;
   readonly view: NodeServices;
   readonly nodeId: number;
   /**

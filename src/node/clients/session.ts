@@ -20,6 +20,7 @@ import { isRead, isWrite, type Request, resolveCommand } from '../../commands/co
 import { isRepeatableQuery, type SearchCommandName } from '../../commands/search/search-commands.js';
 import { runLocal } from '../../commands/server/local.js';
 import type {
+  KillResult,
   NodeView,
   SentinelView,
   Session,
@@ -404,6 +405,11 @@ export class ClientSession implements Session, RequestHandler {
     const options = { needed, needsCommit, timeoutMs, isClientClosed: () => this.isClosed };
     const { count, isCommitted } = await waitForAcks(this.deps.router, this.queue.writes, options);
     return { count: count ?? (this.context.currentTable?.replicas ?? 1) - 1, isCommitted };
+  }
+
+  async killScripts(isFunction: boolean): Promise<KillResult> {
+    const tableIds = this.context.flushAllTables.map(({ tableId }) => tableId);
+    return this.deps.longScripts?.kill(tableIds, isFunction) ?? 'none';
   }
 
   get isMonitor(): boolean {

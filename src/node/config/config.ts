@@ -372,6 +372,14 @@ export const nodeConfigSchema = z.object({
     .describe(
       'Which clients may run the DEBUG command: none (no), only loopback clients (local), or all (yes).',
     ),
+  busyReplyThreshold: z
+    .int()
+    .min(0)
+    .default(5000)
+    .meta({ unit: 'milliseconds' })
+    .describe(
+      'Once a script has run on this node for this many milliseconds, the commands that have to wait for it fail with BUSY. 0 lets them time out instead. Can be changed with CONFIG SET.',
+    ),
   slowlogLogSlowerThan: z
     .int()
     .min(-1)

@@ -38,7 +38,7 @@ export interface Attempt {
   readonly peer: NodeId;
   readonly groupId: number;
   readonly term: number;
-  readonly deadlineMs: number;
+  deadlineMs: number;
   /** The sequence number in the write's id (`slot/model/receipts.ts`), or 0 if the request has no id. */
   readonly sequence: number;
   /** For a write with an id, an index that was committed before the write was sent, or 0. */

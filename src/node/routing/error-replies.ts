@@ -6,7 +6,7 @@
  * whether to retry.
  */
 
-import { LOW_DISK_SPACE, OVER_SIZE_LIMIT } from '../../commands/core/errors.js';
+import { FUNCTION_BUSY, LOW_DISK_SPACE, OVER_SIZE_LIMIT, SCRIPT_BUSY } from '../../commands/core/errors.js';
 import { error, type Reply } from '../../resp/reply.js';
 import { UNCERTAIN } from '../stats/uncertain-replies.js';
 import type { RouteOutcome } from './route.js';
@@ -50,6 +50,8 @@ const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'rejected' })['reason'
   corrupt: error(
     'ERR the stored value is corrupt and has no other replica; restore a backup or run talus salvage',
   ),
+  scriptBusy: error(SCRIPT_BUSY),
+  functionBusy: error(FUNCTION_BUSY),
   diskFull: error(LOW_DISK_SPACE),
 };
 

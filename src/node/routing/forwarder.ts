@@ -316,6 +316,10 @@ export class Forwarder {
     return true;
   }
 
+  onStillRunning(peer: NodeId, session: string): void {
+    this.outstanding.renew(peer, session, REPLY_GRACE_MS);
+  }
+
   peerDown(peer: NodeId): void {
     this.outstanding.peerDown(peer);
     this.blocked.peerDown(peer);
@@ -372,12 +376,14 @@ export class Forwarder {
         this.outstanding.addPart(from, reply.requestId, reply.bytes);
         break;
       case 'done': {
-        const { requestId, at: logPosition } = reply;
+        const { requestId, at: logPosition, otherParts } = reply;
         // The last part of an abandoned reply cannot be decoded on its own.
         if (!this.outstanding.has(requestId)) break;
         const replies = reply.replies.map((bytes) => this.outstanding.decode(requestId, bytes));
         const outcome: ForwardOutcome =
-          logPosition === undefined ? { kind: 'done', replies } : { kind: 'done', replies, logPosition };
+          logPosition === undefined
+            ? { kind: 'done', replies }
+            : { kind: 'done', replies, logPosition, ...(otherParts && { otherParts }) };
         this.outstanding.settle(requestId, outcome);
         break;
       }
@@ -488,10 +494,10 @@ export class Forwarder {
     if (outcome.kind === 'unknown') return { kind: 'unknown', requestId };
     if (outcome.kind === 'done') {
       const replies = outcome.replies.map(encodePeerReply);
-      const { logPosition } = outcome;
+      const { logPosition, otherParts } = outcome;
       return logPosition === undefined
         ? { kind: 'done', requestId, replies }
-        : { kind: 'done', requestId, replies, at: logPosition };
+        : { kind: 'done', requestId, replies, at: logPosition, ...(otherParts && { otherParts }) };
     }
     const { nodeId, term } = this.local.leadership(groupId);
     const range = outcome.reason === 'moved' ? this.local.rangeOf(groupId) : undefined;

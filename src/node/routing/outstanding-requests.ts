@@ -115,6 +115,13 @@ export class OutstandingRequests {
     this.end(attempt, outcome);
   }
 
+  /** Restarts the timeout of a session's transaction, which the peer is still running. */
+  renew(peer: NodeId, session: string, graceMs: number): void {
+    const deadlineMs = this.deps.env.monotonicMs() + this.deps.timeoutMs + graceMs;
+    for (const attempt of this.sentAttempts())
+      if (attempt.peer === peer && attempt.request.session === session) attempt.deadlineMs = deadlineMs;
+  }
+
   /** Rejects a request that the transport did not accept. */
   onNotSent(attempt: Attempt): void {
     attempt.request.onInterrupted();

@@ -6,9 +6,8 @@
 import type { CommandSpec } from '../../commands/core/command-spec.js';
 import type { Reply } from '../../resp/reply.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
-import type { LogPosition } from '../../slot/apply/applier.js';
 import type { Interval } from '../../slot/model/position.js';
-import type { RejectionReason } from '../../slot/requests/request.js';
+import type { Outcome, RejectionReason } from '../../slot/requests/request.js';
 import type { UncertainReason } from '../stats/uncertain-replies.js';
 import type { Payload } from './payload.js';
 
@@ -22,8 +21,7 @@ export interface Leadership {
  * The outcome of a request as the client sees it. `rejected` means that the request definitely had no effect.
  */
 export type RouteOutcome =
-  /** For a write, `logPosition` is the index and term of its entry in the group's log. */
-  | { readonly kind: 'done'; readonly replies: readonly Reply[]; readonly logPosition?: LogPosition }
+  | Extract<Outcome<Reply>, { kind: 'done' }>
   | { readonly kind: 'rejected'; readonly reason: RejectionReason | 'noLeader' }
   /** The default reason is `unresolved`. */
   | { readonly kind: 'unknown'; readonly reason?: UncertainReason };

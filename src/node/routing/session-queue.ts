@@ -22,7 +22,7 @@
  * requests in flight bounds the queue's length (`requestsInFlightMax` in `resp/limits.ts`).
  */
 
-import type { Request } from '../../commands/core/command-table.js';
+import { lookupCommand, type Request } from '../../commands/core/command-table.js';
 import type { Reply } from '../../resp/reply.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
@@ -34,7 +34,7 @@ import { startsWithReadsToLog } from './logged-reads.js';
 import { type Payload, withNoTouch } from './payload.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
-import { SessionWrites } from './session-writes.js';
+import { possibleParts, SessionWrites } from './session-writes.js';
 import {
   endLoggedRead,
   isIdle,
@@ -50,6 +50,7 @@ import { trackingSessionName } from './wire.js';
 const SLOT_QUEUES_MAX = 256;
 /** How often a slot queue without a leader checks whether its group still exists. */
 const GROUP_EXISTS_CHECK_MS = 200;
+const SLOW_ATTEMPT_MS = 100;
 const NO_LEADER: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 
 export class SessionQueue {
@@ -67,7 +68,7 @@ export class SessionQueue {
   constructor(
     readonly router: Router,
     public name: string,
-    private readonly client?: { readonly noTouch: boolean },
+    private readonly client?: { readonly noTouch: boolean; readonly isClosed?: boolean },
   ) {
     this.writes = new SessionWrites(router.asyncCommits);
   }
@@ -278,13 +279,24 @@ export class SessionQueue {
   }
 
   private mayRetry(request: QueuedRequest, outcome: ForwardOutcome): boolean {
-    if (outcome.kind === 'done') return false;
+    if (outcome.kind === 'done' || this.isAbandonedScript(request)) return false;
     if (outcome.kind === 'rejected' && outcome.reason === 'readDeclined') return true;
     const nowMs = this.router.env.monotonicMs();
     if (outcome.kind === 'rejected')
       return outcome.reason === 'notLeader' && this.noLeaderDeadline(request) > nowMs;
     request.retryUntilMs ??= nowMs + this.router.settings.requestTimeoutMs;
     return request.kind === 'read' && request.retryUntilMs > nowMs;
+  }
+
+  /** A script that was slow to fail may be endless, and nobody is left to kill it. */
+  private isAbandonedScript({ body, deadlineMs }: QueuedRequest): boolean {
+    if (this.client?.isClosed !== true || body.kind !== 'distTxn') return false;
+    const { env, settings } = this.router;
+    const elapsedMs = env.monotonicMs() - (deadlineMs - settings.requestTimeoutMs);
+    return (
+      elapsedMs >= SLOW_ATTEMPT_MS &&
+      body.commands.some(({ argv }) => lookupCommand(argv)?.scripts?.kind === 'call')
+    );
   }
 
   /** Waits for a leader, and rejects requests that have waited too long. */
@@ -327,12 +339,12 @@ export class SessionQueue {
   private complete(request: QueuedRequest, outcome: RouteOutcome): void {
     request.transitionTo('completed');
     if (outcome.kind === 'done' && outcome.logPosition !== undefined && this.client !== undefined) {
-      const { groupId } = request;
-      this.writes.add(
-        groupId,
-        this.router.forwarder.cluster.topology().locate(groupId)?.table,
-        outcome.logPosition,
-      );
+      const topology = this.router.forwarder.cluster.topology();
+      this.writes.add(request.groupId, topology.locate(request.groupId)?.table, outcome.logPosition);
+      if (request.body.kind === 'distTxn')
+        for (const { groupId, at } of outcome.otherParts ??
+          possibleParts(request.groupId, request.body, this.router.node.topology()))
+          this.writes.add(groupId, topology.locate(groupId)?.table, at);
     }
     request.trace?.ended(outcome.kind);
     request.source.done(outcome, request.isInterrupted ? undefined : request.leader);

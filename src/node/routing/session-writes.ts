@@ -4,11 +4,17 @@
  * A write implies the earlier writes to its group only if they are from the same term, or are committed. In an
  * async group, the last write of each term is therefore kept until it is known to be committed.
  */
+import { PARTS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
+import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { TermProgress } from '../../slot/apply/term-history.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
+import type { PartPosition } from '../../slot/requests/request.js';
+import { LOG_END } from '../../slot/requests/wait-acks.js';
+import type { TopologyView } from '../topology/topology-view.js';
 import type { AsyncCommits } from './async-commits.js';
+import type { DistTxn } from './dist-txn.js';
 
 export interface SessionWrite {
   readonly groupId: number;
@@ -24,6 +30,8 @@ const ALL_LOST: TermProgress = { committedIndex: 0, isFinal: true };
 
 export class SessionWrites {
   private readonly latest = new Map<number, SessionWrite>();
+  /** The committed parts whose entries are not known, until a later write to their group implies them. */
+  private unlocated: Map<number, SessionWrite> | undefined;
   private earlier: SessionWrite[] = [];
   private reported: ReadonlySet<SessionWrite> | undefined;
 
@@ -32,6 +40,12 @@ export class SessionWrites {
   /** `table` is undefined if the group has already left the topology. */
   add(groupId: number, table: TableInfo | undefined, at: LogPosition): void {
     if (this.reported !== undefined) this.forget(this.reported);
+    if (at.index === LOG_END.index) {
+      this.unlocated ??= new Map();
+      this.unlocated.set(groupId, { groupId, tableId: table?.tableId, at, progress: undefined });
+      return;
+    }
+    this.unlocated?.delete(groupId);
     const { latest } = this;
     const previous = latest.get(groupId);
     if (previous?.at.term === at.term && previous.at.index >= at.index) return;
@@ -45,7 +59,11 @@ export class SessionWrites {
   }
 
   list(): readonly SessionWrite[] {
-    return [...this.earlier.filter((write) => fateOf(write) !== 'committed'), ...this.latest.values()];
+    return [
+      ...this.earlier.filter((write) => fateOf(write) !== 'committed'),
+      ...this.latest.values(),
+      ...(this.unlocated?.values() ?? []),
+    ];
   }
 
   /**
@@ -69,6 +87,25 @@ export class SessionWrites {
     // Writes that are no longer tracked must not pass for replicated.
     if (earlier.length > WRITES_MAX) this.earlier = [{ ...write, progress: ALL_LOST }];
   }
+}
+
+/**
+ * Returns the slots other than its anchor in which a transaction may have parts. This is for a reply that does not list them,
+ * because it was large or was recovered after a failover. In a mixed cluster, the anchor's log has the whole transaction.
+ */
+export function possibleParts(
+  anchorId: number,
+  { commands }: DistTxn,
+  topology: Pick<TopologyView, 'featureLevel' | 'tableById'>,
+): readonly PartPosition[] {
+  if (topology.featureLevel < PARTS_LEVEL) return [];
+  const tableIds = new Set(
+    commands.flatMap(({ tableId, argv }) => [tableId, keyInOtherDatabase(argv)?.tableId ?? tableId]),
+  );
+  return [...tableIds]
+    .flatMap((tableId) => topology.tableById(tableId)?.groups ?? [])
+    .filter(({ groupId }) => groupId !== anchorId)
+    .map(({ groupId }) => ({ groupId, at: LOG_END }));
 }
 
 export function fateOf({ at, progress }: SessionWrite): 'committed' | 'lost' | 'undecided' {

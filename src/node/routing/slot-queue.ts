@@ -184,8 +184,9 @@ export function endLoggedRead(
   if (outcome.kind === 'done') slotQueue.loggedReadsWindow++;
   if (outcome.kind !== 'rejected') return false;
   if (outcome.reason === 'readDeclined') slotQueue.loggedReadsWindow = 1;
-  // A full disk rejects a logged read, but not an ordinary one.
-  if (outcome.reason === 'diskFull') request.mayBeLogged = false;
+  // A full disk or a busy script rejects a logged read, but not an ordinary one.
+  if (outcome.reason === 'diskFull' || outcome.reason === 'scriptBusy' || outcome.reason === 'functionBusy')
+    request.mayBeLogged = false;
   return !request.mayBeLogged;
 }
 

@@ -23,7 +23,7 @@ import type { LogPosition } from '../../slot/apply/applier.js';
 import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/list-codec.js';
 import { decodeInterval, encodeInterval, type Interval } from '../../slot/model/position.js';
 import type { WriteId } from '../../slot/model/receipts.js';
-import type { RejectionReason } from '../../slot/requests/request.js';
+import type { PartPosition, RejectionReason } from '../../slot/requests/request.js';
 import { type ByteReader, type ByteWriter, FormatError } from '../../util/bytes.js';
 import {
   bool,
@@ -63,6 +63,8 @@ const REASONS: readonly RejectionReason[] = [
   'tableFull',
   'readDeclined',
   'corrupt',
+  'scriptBusy',
+  'functionBusy',
 ];
 
 /** Represents a rejection in a receipt. No command that a slot executes replies with a push. */
@@ -128,17 +130,29 @@ const REQUEST = union({
   term: struct({ ...QUERY, term: varint }),
 });
 
-/** The replies in RESP3 and, for a write, the position of its log entry. */
-const DONE: Layout<{ kind: 'done'; requestId: number; replies: readonly Buffer[]; at?: LogPosition }> = {
-  write(out, { requestId, replies, at }) {
+const PARTS = list(struct({ groupId: varint, at: struct({ index: varint, term: varint }) }));
+
+/** The replies in RESP3 and, for a write, the position of its log entry. From level 9, a transaction's other parts follow. */
+const DONE: Layout<{
+  kind: 'done';
+  requestId: number;
+  replies: readonly Buffer[];
+  at?: LogPosition;
+  otherParts?: readonly PartPosition[];
+}> = {
+  write(out, { requestId, replies, at, otherParts }) {
     encodeArgv(out.varint(requestId), replies);
-    if (at !== undefined) out.varint(at.index).varint(at.term);
+    if (at === undefined) return;
+    out.varint(at.index).varint(at.term);
+    if (otherParts !== undefined) PARTS.write(out, otherParts);
   },
   read(input) {
     const requestId = input.varint();
     const replies = decodeArgv(input);
     if (input.remaining === 0) return { kind: 'done', requestId, replies };
-    return { kind: 'done', requestId, replies, at: { index: input.varint(), term: input.varint() } };
+    const at = { index: input.varint(), term: input.varint() };
+    if (input.remaining === 0) return { kind: 'done', requestId, replies, at };
+    return { kind: 'done', requestId, replies, at, otherParts: PARTS.read(input) };
   },
 };
 

@@ -32,6 +32,8 @@ export class LiveSettings {
   slowlogLogSlowerThan = 10_000;
   slowlogMaxLen = 128;
   latencyMonitorThreshold = 0;
+  /** In milliseconds; 0 means that no client gets BUSY. */
+  busyReplyThreshold = 5000;
   latencyTracking = true;
   latencyPercentiles = PERCENTILES_DEFAULT;
   maxClients = 10_000;
@@ -60,11 +62,14 @@ export class LiveSettings {
     this.logLevel = LOG_LEVELS.find((level) => level === config.logLevel) ?? this.logLevel;
     this.keyEvents = new KeyspaceEventConfig(config.notifyKeyspaceEvents as string | undefined);
     const maxClients = this.integerSetting('maxClients', 1, MAX_CLIENTS_MAX);
+    const busyReplyThreshold = this.durationSetting('busyReplyThreshold', 'milliseconds', 0);
     this.byName = new Map<string, LiveSetting>([
       ['slowlog-log-slower-than', this.durationSetting('slowlogLogSlowerThan', 'microseconds', -1)],
       ['slowlog-max-len', this.integerSetting('slowlogMaxLen', 0)],
       ['acllog-max-len', this.integerSetting('acllogMaxLen', 0)],
       ['latency-monitor-threshold', this.durationSetting('latencyMonitorThreshold', 'milliseconds', 0)],
+      ['busy-reply-threshold', busyReplyThreshold],
+      ['lua-time-limit', busyReplyThreshold],
       ['latency-tracking', this.booleanSetting('latencyTracking')],
       ['latency-tracking-info-percentiles', this.percentilesSetting()],
       ['notify-keyspace-events', this.keyspaceEventsSetting()],
@@ -242,6 +247,7 @@ const NUMBER_SETTINGS = [
   'slowlogLogSlowerThan',
   'slowlogMaxLen',
   'latencyMonitorThreshold',
+  'busyReplyThreshold',
   'maxClients',
   'acllogMaxLen',
   'trackingTableMaxKeys',

@@ -24,7 +24,9 @@ import { firstWatchedExpiryMs } from '../../slot/requests/watch-check.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { TableCommand, Watched } from '../routing/dist-txn.js';
+import { Interruptible } from '../scripts/interruptible.js';
 import type { TopologyView } from '../topology/topology-view.js';
+import { BatchMemory } from './batch-memory.js';
 import { AttemptLost, Blocked, type Participant, type Participants, Refused } from './participant.js';
 import { slotOfRange, TableFault, TableTxn } from './table-txn.js';
 
@@ -50,9 +52,12 @@ export interface UnitSource {
 
 export class Execution implements Suspension {
   readonly txns = new Map<number, TableTxn>();
+  readonly script = new Interruptible(this);
+  readonly memory: BatchMemory;
+  /** The command that is running. */
+  command!: TableCommand;
   /** The number of changes and messages so far. A unit that leaves it unchanged can safely run again. */
   private writeCount = 0;
-  private command!: TableCommand;
   private source!: UnitSource;
   private readonly loaded = new Set<Participant>();
   private readonly random: Random;
@@ -67,6 +72,7 @@ export class Execution implements Suspension {
     public nowMs: number,
     private readonly isReadOnly: boolean,
   ) {
+    this.memory = new BatchMemory(deps.env.memory.transactionValues, this.txns);
     const next = (): Random => {
       this.txns.get(this.command.tableId)!.onRandom();
       this.draws ??= seededRandom(this.seed);
@@ -209,7 +215,7 @@ export class Execution implements Suspension {
       user,
       flags,
     };
-    const outcome = stateMachine.applySuspendable!(txn, argv, ctx, this);
+    const outcome = stateMachine.applySuspendable!(txn, argv, ctx, this.script);
     if (isReadCommand) {
       anchor.shared.stats.keysFound += txn.hits - hits;
       anchor.shared.stats.keysMissed += txn.misses - misses;
@@ -246,6 +252,7 @@ export class Execution implements Suspension {
 
   async yield(): Promise<void> {
     if (this.isReadOnly) throw new Blocked();
+    this.memory.check();
     await yieldToEventLoop(this.deps.env);
     this.participants.check();
   }
@@ -256,6 +263,7 @@ export class Execution implements Suspension {
 
   /** Makes the data of the current command's fault available. */
   async loadFor(fault: PageFault): Promise<void> {
+    if (!this.isReadOnly) this.memory.check();
     const txn = this.txnFor(fault instanceof TableFault ? fault.tableId : this.command.tableId);
     const { table } = txn;
     const first = fault.needs[0]!;

@@ -6,6 +6,7 @@ import { every, type Timer } from '../../runtime/env.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import { isByRange } from '../../slot/model/table-layout.js';
+import type { BusyReason } from '../../slot/requests/request.js';
 import { GRANT_IDLE_MS_MAX } from '../../slot/txn/grants.js';
 import { maxOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -23,6 +24,7 @@ import {
   type Part,
   type Participant,
   type Participants,
+  Refused,
 } from './participant.js';
 import { ignoreRefusal, RemoteParticipant, ROWS_PER_FETCH_MAX } from './remote-participant.js';
 import type { SlotAvailability } from './slot-availability.js';
@@ -39,6 +41,8 @@ export class GrantedSlots implements Participants {
   private readonly asked = new Map<number, NodeSlot | undefined>();
   /** The slots that need no release, because they have been sent one or their part. */
   private readonly left = new Set<number>();
+  /** The slots that a busy script holds. */
+  private readonly busy = new Map<number, BusyReason>();
   private readonly budget: FetchBudget;
   private lazyQueue: SessionQueue | undefined;
   private keepAlive: Timer | undefined;
@@ -88,7 +92,13 @@ export class GrantedSlots implements Participants {
 
   async require(groupIds: readonly number[], countsKeys = false): Promise<void> {
     await this.join(new Map(groupIds.map((groupId) => [groupId, NO_KEYS])), countsKeys);
+    const busyId = groupIds.find((groupId) => this.busy.has(groupId));
+    if (busyId !== undefined) throw new Refused(this.busy.get(busyId)!);
     if (groupIds.some((groupId) => !this.joined.has(groupId))) throw new Blocked();
+  }
+
+  heldGrants(): { txnId: string; groupIds: readonly number[] } {
+    return { txnId: this.id, groupIds: [...this.joined.keys()] };
   }
 
   /** Resolves once each slot has given its grant or counts as unavailable. */
@@ -100,6 +110,7 @@ export class GrantedSlots implements Participants {
       if (!pending.delete(groupId)) return;
       if (refusal === 'busy' || refusal === 'moved')
         reject(new AttemptLost(refusal === 'busy' ? groupId : undefined));
+      else if (refusal === 'scriptBusy' || refusal === 'functionBusy') this.busy.set(groupId, refusal);
       else if (refusal !== undefined && !this.isEnded) this.giveUp(groupId);
       if (pending.size === 0) resolve();
     };

@@ -66,6 +66,8 @@ export interface Participants {
   join(wanted: ReadonlyMap<number, DeclaredKeys>, countsKeys?: boolean): Promise<void>;
   /** Like `join`, for slots that the attempt cannot do without. Rejects with `Blocked` if one is unavailable. */
   require(groupIds: readonly number[], countsKeys?: boolean): Promise<void>;
+  /** Absent if the attempt does not use grants. */
+  heldGrants?(): { readonly txnId: string; readonly groupIds: readonly number[] };
   /** Throws `AttemptLost` if a slot may have changed. */
   check(): void;
   /** Ends an attempt that has changed nothing. Rejects with `AttemptLost` unless all its reads were current. */
@@ -103,6 +105,9 @@ export class AttemptLost extends Error {
 export class Blocked extends Error {
   override readonly name = 'Blocked';
 }
+
+/** A script takes so long that the earlier units of its batch commit without it. It then starts over. */
+export class Postponed extends Blocked {}
 
 /** One transaction fails without effect. */
 export class Refused extends Error {

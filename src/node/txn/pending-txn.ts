@@ -22,6 +22,8 @@ export interface PendingTxn extends UnitSource {
   readonly term: number;
   /** The tables that it uses, as in the id of an attempt (`node/txn/txn-id.ts`). */
   readonly tables: string;
+  /** The node that has forwarded it, if any. */
+  readonly from: number | undefined;
   readonly writeId: WriteId | undefined;
   /** Limits the wait for a turn. A transaction that has started may run for longer. */
   readonly deadlineMs: number;

@@ -10,6 +10,8 @@ import type { TxnNode } from './txn-node.js';
 /** A slot that was only slow doubles the limit, for a while. */
 const PATIENCE_MS = { min: 400, max: 3200, resetAfter: 10_000 };
 const PROBE_PAUSE_MS = 20;
+/** A batch loses no time by asking a slot that answers like this. */
+const PROMPT_REFUSALS: ReadonlySet<string> = new Set(['moved', 'scriptBusy', 'functionBusy']);
 
 export class SlotAvailability {
   private readonly down = new Map<number, { isWanted: boolean }>();
@@ -54,7 +56,8 @@ export class SlotAvailability {
       void sendToSlot(queue, groupId, 'write', internalBatch({ kind: 'release', txnId }));
       if (outcome.kind === 'done')
         this.patience = { ms, untilMs: env.monotonicMs() + PATIENCE_MS.resetAfter };
-      if (outcome.kind === 'done' || (outcome.kind === 'rejected' && outcome.reason === 'moved')) return;
+      if (outcome.kind === 'done' || (outcome.kind === 'rejected' && PROMPT_REFUSALS.has(outcome.reason)))
+        return;
       await pause(env, PROBE_PAUSE_MS);
     }
   }

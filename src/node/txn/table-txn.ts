@@ -42,8 +42,16 @@ import type { SlotState } from '../../slot/state/slot-state.js';
 import { copyRecord } from '../../slot/state/values/copy-key.js';
 import type { PageWriter } from '../../slot/state/values/paged-collections.js';
 import { WriteTxn } from '../../slot/state/write-txn.js';
-import type { TreePage } from '../../slot/tree/tree.js';
-import { pushAll } from '../../util/lists.js';
+import type { PageNumber, TreePage } from '../../slot/tree/tree.js';
+import { pushAll, sumOf } from '../../util/lists.js';
+import {
+  type Buffering,
+  effectBytes,
+  nameBytes,
+  noticeBytes,
+  pageBytes,
+  recordBytes,
+} from './batch-memory.js';
 import type { Participant, Participants } from './participant.js';
 
 /** A generation is numbered by the entry that creates it, so a new one has this placeholder (`slot/state/write-set.ts`). */
@@ -79,7 +87,7 @@ export class TableFault extends PageFault {
   }
 }
 
-export class TableTxn extends WriteTxn {
+export class TableTxn extends WriteTxn implements Buffering {
   /** If set, scripts may access only this slot, as on the cluster port. */
   confinedTo: number | undefined;
   /** The names that were read, by group. */
@@ -92,6 +100,7 @@ export class TableTxn extends WriteTxn {
   effects: { readonly name: string; readonly argv: Argv }[] = [];
   /** The keys that something other than an effect has changed. It need not shrink in a rollback. */
   readonly needRows = new Set<string>();
+  addedBytes = 0;
   private hasWritten = false;
   private effect: { readonly name: string; hasWritten: boolean } | undefined;
   private lastRead: { key: Buffer; participant: Participant } | undefined;
@@ -128,6 +137,18 @@ export class TableTxn extends WriteTxn {
     return hasWritten;
   }
 
+  measureBytes(): number {
+    let bytes = sumOf(this.effects, ({ argv }) => effectBytes(argv)) + sumOf(this.notices, noticeBytes);
+    this.writes.forEach((record, name) => {
+      bytes += recordBytes(name, record);
+    });
+    for (const { pages } of this.pageWrites?.all ?? [])
+      for (const page of pages.values()) bytes += pageBytes(page);
+    for (const names of [...this.reads.values(), this.needRows, this.discarded ?? []])
+      for (const name of names) bytes += nameBytes(name);
+    return bytes;
+  }
+
   // Reads.
 
   override storedRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
@@ -153,6 +174,7 @@ export class TableTxn extends WriteTxn {
   }
 
   noteRead(groupId: number, name: string): void {
+    this.addedBytes += nameBytes(name);
     this.reads.getOrInsertComputed(groupId, () => new Set()).add(name);
   }
 
@@ -266,7 +288,10 @@ export class TableTxn extends WriteTxn {
     this.effect = effect;
     try {
       const result = run();
-      if (effect.hasWritten) this.effects.push({ name: effect.name, argv });
+      if (effect.hasWritten) {
+        this.effects.push({ name: effect.name, argv });
+        this.addedBytes += effectBytes(argv);
+      }
       return result;
     } finally {
       this.effect = undefined;
@@ -283,7 +308,13 @@ export class TableTxn extends WriteTxn {
     this.hasWritten = true;
     if (name === this.effect?.name) this.effect.hasWritten = true;
     else this.needRows.add(name);
+    this.addedBytes += recordBytes(name, record);
     super.write(name, record);
+  }
+
+  override writePage(pageId: PageId, content: TreePage | undefined, newFrom: PageNumber): void {
+    this.addedBytes += pageBytes(content);
+    super.writePage(pageId, content, newFrom);
   }
 
   /** The expiry is in the slot's log already, or else the deletion puts it there. */
@@ -295,6 +326,7 @@ export class TableTxn extends WriteTxn {
 
   override publish(notice: Notice): void {
     if (this.deps.isReadOnly) throw new WriteAttempted();
+    this.addedBytes += noticeBytes(notice);
     super.publish(notice);
   }
 

@@ -25,6 +25,7 @@ import type { Replicas } from '../replicas/replicas.js';
 import { type DistTxn, unitsOf } from '../routing/dist-txn.js';
 import type { Payload } from '../routing/payload.js';
 import type { Router } from '../routing/router.js';
+import type { LongScripts } from '../scripts/long-scripts.js';
 import type { CommandCosts } from '../stats/command-costs.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { readDirectly } from './direct-read.js';
@@ -46,6 +47,7 @@ export interface TransactionsDeps {
   readonly node: {
     readonly incarnation: string;
     readonly router: Router;
+    readonly longScripts: LongScripts;
     readonly accessHistories: { of(tableId: number): SlotState['accesses'] };
     readonly sizeLimits: { isFull(tableId: number): boolean };
     readonly pubsub: Pick<PubSub, 'needsKeyEvents' | 'publishNotices'>;
@@ -129,6 +131,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
         readBytesMax: this.fetchBytesMax,
       },
       ...{
+        from: request.from,
         writeId: request.writeId,
         deadlineMs: request.deadlineMs,
         tables: tablesOf(anchor, distTxn, topology),
@@ -187,6 +190,10 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
 
   get router(): Router {
     return this.deps.node.router;
+  }
+
+  get longScripts(): LongScripts {
+    return this.deps.node.longScripts;
   }
 
   get session(): string {

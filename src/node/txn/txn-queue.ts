@@ -8,9 +8,12 @@
 import type { Reply } from '../../resp/reply.js';
 import { isLoopBudgetSpent, pause } from '../../runtime/env.js';
 import { STAGE } from '../../runtime/loop-stages.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
 import type { Notice } from '../../slot/model/txn.js';
-import type { RejectionReason } from '../../slot/requests/request.js';
+import type { BusyReason, PartPosition, RejectionReason } from '../../slot/requests/request.js';
+import { LOG_END } from '../../slot/requests/wait-acks.js';
 import { pushAll } from '../../util/lists.js';
+import type { LongScripts } from '../scripts/long-scripts.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { buildChanges } from './build-parts.js';
 import { commitReplies } from './commit-replies.js';
@@ -22,6 +25,7 @@ import {
   type CommitOutcome,
   type DeclaredKeys,
   type Participants,
+  Postponed,
   Refused,
 } from './participant.js';
 import {
@@ -35,6 +39,7 @@ import {
 import type { TxnNode } from './txn-node.js';
 
 export interface TxnQueueDeps extends TxnNode {
+  readonly longScripts: Pick<LongScripts, 'supervise'>;
   executionDeps(): ExecutionDeps;
   /** Starts an attempt for transactions that use these tables. */
   begin(topology: TopologyView, batch: readonly PendingTxn[], startedAtMs: number): Participants;
@@ -59,6 +64,8 @@ interface Result {
 export class TxnQueue {
   private waiting: PendingTxn[] = [];
   private isRunning = false;
+  /** Set while the batch runs a script that has passed `busy-reply-threshold`. */
+  private busyReason: BusyReason | undefined;
 
   constructor(private readonly deps: TxnQueueDeps) {}
 
@@ -67,6 +74,7 @@ export class TxnQueue {
   }
 
   add(txn: PendingTxn): void {
+    if (this.busyReason !== undefined) return reject(txn, this.busyReason);
     if (this.isRunning) this.deps.replicas.stats.lockWaits++;
     this.waiting.push(txn);
     this.start();
@@ -132,7 +140,10 @@ export class TxnQueue {
         Math.max(batch.txns[0]!.anchor.clock.nowMs(), slots.stampMs),
         false,
       );
-      await this.execute(batch, execution, slots, results);
+      await this.execute(batch, execution, slots, results).finally(() => {
+        execution.memory.release();
+        this.busyReason = undefined;
+      });
       this.putBack(batch.txns.splice(0));
       if (results.some(({ hasWritten }) => hasWritten)) this.commit(results, execution, slots);
       else {
@@ -178,7 +189,8 @@ export class TxnQueue {
     slots: Participants,
     results: Result[],
   ): Promise<void> {
-    const { env } = this.deps;
+    const { env, longScripts } = this.deps;
+    const onLong = (reason: BusyReason | undefined): void => this.onLongScript(batch, reason);
     const endMs = env.cachedMonotonicMs() + BATCH_MS_MAX;
     for (let txn = batch.txns[0]; txn !== undefined; txn = batch.txns[0]) {
       const result: Result = { txn, replies: [], hasWritten: false };
@@ -193,22 +205,38 @@ export class TxnQueue {
           throw new Refused('watchConflict');
         const budget = new ReplyBudget();
         for (const unit of txn.units) {
-          if (result.replies.length > 0 && (txn.runsAlone || budget.isSpent(result.replies))) break;
+          if (result.replies.length > 0 && (txn.runsAlone || batch.isLong || budget.isSpent(result.replies)))
+            break;
           if (isLoopBudgetSpent(env) && results.length + result.replies.length > 0) await execution.yield();
+          const isFirst = results.length + result.replies.length === 0;
           const hasWritten = execution.run(unit, txn, result.replies);
-          if (hasWritten instanceof Promise ? await hasWritten : hasWritten) result.hasWritten = true;
+          if (
+            hasWritten instanceof Promise
+              ? await longScripts.supervise({ txn, execution, slots, isFirst, onLong }, hasWritten)
+              : hasWritten
+          )
+            result.hasWritten = true;
           else if (budget.dropsLast(result.replies, unit.length)) break;
         }
       } catch (error) {
         if (!(error instanceof Blocked || error instanceof Refused)) throw error;
         failure = error;
       }
+      if (failure instanceof Postponed && result.replies.length === 0) return;
       batch.txns.shift();
       // The client's node sends the rest of a pipeline again.
       if (failure === undefined || result.replies.length > 0) results.push(result);
       else this.onFailure(txn, failure as Blocked | Refused);
       if (env.cachedMonotonicMs() > endMs) return;
     }
+  }
+
+  /** The rest of the batch returns to the queue, where it can time out. */
+  private onLongScript(batch: Batch, busyReason: BusyReason | undefined): void {
+    batch.isLong = true;
+    this.putBack(batch.txns.splice(1));
+    this.busyReason = busyReason;
+    if (busyReason !== undefined) for (const txn of this.waiting.splice(0)) reject(txn, busyReason);
   }
 
   private onFailure(txn: PendingTxn, failure: Blocked | Refused): void {
@@ -236,7 +264,7 @@ export class TxnQueue {
       receipts: commitReplies(writers.get(groupId) ?? [], proposalBytesMax),
     }));
     const onOutcome = (outcome: CommitOutcome): void => {
-      this.onOutcome(results, outcome);
+      this.onOutcome(results, outcome, slots.logsEffects ? [...changes.keys()] : undefined);
       if (outcome.kind !== 'committed') return;
       if (parts.length > 1) this.deps.replicas.stats.crossSlotTxns += results.length;
       for (const { table, notices } of logsNotices ? [] : txns)
@@ -245,17 +273,20 @@ export class TxnQueue {
     slots.commit(parts).then(onOutcome).catch(this.deps.fatal);
   }
 
-  private onOutcome(results: readonly Result[], outcome: CommitOutcome): void {
+  /** `groupIds` are the slots with parts. A transaction survives only if all of them do, so WAIT covers them all. */
+  private onOutcome(results: readonly Result[], outcome: CommitOutcome, groupIds?: readonly number[]): void {
     if (outcome.kind === 'aborted')
       return this.onAborted(
         results.map(({ txn }) => txn),
         outcome.reason,
       );
     for (const { txn, replies, hasWritten } of results) {
-      const logPosition =
-        outcome.kind === 'committed' && hasWritten && outcome.positions.get(txn.anchor.descriptor.groupId);
       if (outcome.kind === 'committed')
-        txn.complete({ kind: 'done', replies, ...(logPosition && { logPosition }) });
+        txn.complete({
+          kind: 'done',
+          replies,
+          ...(hasWritten && positionsOf(txn, outcome.positions, groupIds)),
+        });
       else if (hasWritten) txn.complete({ kind: 'unknown' });
       else reject(txn, 'timeout');
     }
@@ -293,6 +324,8 @@ class Batch {
   readonly txns: PendingTxn[] = [];
   /** True if a command such as DBSIZE concerns a whole table. */
   countsKeys = false;
+  /** True once a script has run for long. The batch then ends with it. */
+  isLong = false;
   private commands = 0;
   private bytes = 0;
 
@@ -311,6 +344,19 @@ class Batch {
       for (const { argv } of unit) for (const { length } of argv) this.bytes += length;
     }
   }
+}
+
+function positionsOf(
+  { anchor }: PendingTxn,
+  positions: ReadonlyMap<number, LogPosition>,
+  groupIds: readonly number[] | undefined,
+): { logPosition?: LogPosition; otherParts?: readonly PartPosition[] } {
+  const logPosition = positions.get(anchor.descriptor.groupId);
+  if (groupIds === undefined) return logPosition ? { logPosition } : {};
+  const otherParts = groupIds
+    .filter((groupId) => groupId !== anchor.descriptor.groupId)
+    .map((groupId) => ({ groupId, at: positions.get(groupId) ?? LOG_END }));
+  return { logPosition: logPosition ?? LOG_END, otherParts };
 }
 
 function reject(txn: PendingTxn, reason: RejectionReason): void {

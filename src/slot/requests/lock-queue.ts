@@ -9,7 +9,7 @@
  * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
  *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
  * - A request whose keys nothing else checks against the locks (`hasUncheckedKeys`) waits like FLUSHDB.
- * - All writes wait while a transaction holds or awaits the slot's grant (`slot/txn/grants.ts`).
+ * - All writes wait while a transaction holds or awaits the slot's grant (`slot/txn/grants.ts`), unless it is a busy script.
  *
  * Locks are taken by the parts of cross-slot transactions and, in a mixed cluster, by `lock` commands.
  *
@@ -173,6 +173,13 @@ export class LockQueue<R> {
     // target slot, for which the merge waits in turn.
     if (lockRequest !== undefined && this.slot.state.ownership.isMergingAway) return reject(entry, 'timeout');
     if (this.mayPass(entry)) return this.pass(entry);
+    const { busyReason } = this.grants;
+    if (
+      busyReason !== undefined &&
+      entry.pending.kind === 'write' &&
+      entry.pending.request.body.kind !== 'step'
+    )
+      return reject(entry, busyReason);
     // The transaction holds locks in other slots, so waiting could deadlock (`node/txn/lock-set.ts`). It may
     // only wait for a transaction that is already releasing its locks.
     if (lockRequest?.command.waits === false && !this.mayPass(entry, true)) return reject(entry, 'busy');

@@ -4,15 +4,30 @@ import type { Interval } from '../model/position.js';
 import type { PrecomputedReplies, WriteId } from '../model/receipts.js';
 import type { RequestBody } from '../model/request-body.js';
 
+export interface PartPosition {
+  readonly groupId: number;
+  /** `LOG_END` if the part is committed, but its entry is not known (`slot/requests/wait-acks.ts`). */
+  readonly at: LogPosition;
+}
+
 export type Outcome<R> =
-  /** For a write, `logPosition` identifies its log entry. */
-  | { readonly kind: 'done'; readonly replies: readonly R[]; readonly logPosition?: LogPosition }
+  /** For a write, `logPosition` identifies its log entry. A transaction also lists its parts in other slots. */
+  | {
+      readonly kind: 'done';
+      readonly replies: readonly R[];
+      readonly logPosition?: LogPosition;
+      readonly otherParts?: readonly PartPosition[];
+    }
   /** A definite failure: the request had no effect and never will. */
   | { readonly kind: 'rejected'; readonly reason: RejectionReason }
   /** The request may have taken effect, may still take effect, or may never do so. */
   | { readonly kind: 'unknown' };
 
+/** The request would have to wait for a script or function that has passed `busy-reply-threshold`. */
+export type BusyReason = 'scriptBusy' | 'functionBusy';
+
 export type RejectionReason =
+  | BusyReason
   | 'notLeader'
   | 'busy'
   | 'tooLarge'

@@ -11,6 +11,9 @@
 import type { MemberId } from '../../raft/message.js';
 import type { PeerProgress } from '../../raft/progress.js';
 
+/** Stands for a committed entry whose position is not known. A member has it once it has the leader's whole log. */
+export const LOG_END = { index: 0, term: 0 } as const;
+
 export interface AckQuery {
   readonly index: number;
   readonly term: number;
@@ -34,6 +37,7 @@ export interface AckSource {
     readonly commitIndex: number;
     readonly configuration: Readonly<Record<'voters' | 'votersOutgoing', readonly MemberId[]>>;
   };
+  readonly lastIndex: number;
   readonly peers: readonly PeerProgress[];
   containsEntry(index: number, term: number): boolean;
 }
@@ -52,7 +56,9 @@ export class AckWaiters {
    * Adds a query. Rejects a query about a later term, because a deposed leader would wrongly report its
    * successor's writes as lost.
    */
-  add(query: AckQuery): void {
+  add(original: AckQuery): void {
+    const { lastIndex: index, status } = this.raft;
+    const query = original.index === LOG_END.index ? { ...original, index, term: status.term } : original;
     const isKnownTerm = query.term <= this.raft.status.term;
     if (isKnownTerm && this.waiting.length < this.queriesMax) this.waiting.push(query);
     else query.reply({ kind: 'rejected' });

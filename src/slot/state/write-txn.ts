@@ -97,7 +97,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   protected writes = new TxnWrites();
   private writtenKeys: WrittenKeys | undefined;
   /** Buffered page writes. Allocated lazily, because most commands have none. */
-  private pageWrites: TxnPageWrites | undefined;
+  protected pageWrites: TxnPageWrites | undefined;
   /** Buffered writes to internal records. Allocated lazily, because most commands have none. */
   protected internalWrites: TxnWrites<Buffer> | undefined;
   /**

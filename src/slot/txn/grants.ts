@@ -14,7 +14,7 @@ import type { Timer } from '../../runtime/env.js';
 import type { GrantCommand } from '../model/internal-commands.js';
 import type { Interval } from '../model/position.js';
 import { isExpectedRange } from '../requests/range-check.js';
-import type { RejectionReason } from '../requests/request.js';
+import type { BusyReason, RejectionReason } from '../requests/request.js';
 import type { ServedSlot } from '../requests/served-slot.js';
 
 export interface GrantRequest extends Pick<GrantCommand, 'txnId' | 'startedAtMs' | 'isAlone' | 'countsKeys'> {
@@ -41,6 +41,8 @@ export interface GrantListener {
 export class Grants<R> {
   /** True while a grant is held or about to be given. */
   blocksWrites = false;
+  /** Set if the holder is a script that has run for so long that nothing waits for it any more. */
+  busyReason: BusyReason | undefined;
   private holder: GrantRequest | undefined;
   private usedAtMs = 0;
   private waiting: GrantRequest[] = [];
@@ -59,6 +61,7 @@ export class Grants<R> {
   /** The outcome may be reported before this returns. */
   request(request: GrantRequest): void {
     if (!this.slot.isLeader || this.slot.isClosed) return request.done('notLeader');
+    if (this.busyReason !== undefined) return request.done(this.busyReason);
     const mustDie = (other: GrantRequest | undefined): boolean =>
       other !== undefined && !request.isAlone && !isOlder(request, other);
     if (mustDie(this.holder) || this.waiting.some(mustDie)) return request.done('busy');
@@ -77,6 +80,13 @@ export class Grants<R> {
     this.usedAtMs = this.slot.env.cachedMonotonicMs();
   }
 
+  markBusy(txnId: string, reason: BusyReason): void {
+    if (this.holder?.txnId !== txnId || this.busyReason === reason) return;
+    this.busyReason = reason;
+    this.reject(() => true, reason);
+    this.lockQueue.checkAll();
+  }
+
   /** Ends the transaction's grant, or its wait for one. */
   release(txnId: string): void {
     if (this.holder?.txnId === txnId) this.revoke();
@@ -86,6 +96,7 @@ export class Grants<R> {
   revoke(): void {
     if (this.holder === undefined) return;
     this.holder = undefined;
+    this.busyReason = undefined;
     this.slot.state.locks.grantee = undefined;
     this.slot.wakeToPropose();
     this.endTurn();

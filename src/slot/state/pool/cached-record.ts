@@ -209,7 +209,7 @@ export const RECORD_OVERHEAD_BYTES = 600;
 /** Memory overhead of a Buffer, excluding its contents. */
 const BUFFER_OVERHEAD_BYTES = 250;
 
-export function cachedBytes({ name, record }: CachedRecord): number {
+export function cachedBytes({ name, record }: Pick<CachedRecord, 'name' | 'record'>): number {
   return RECORD_OVERHEAD_BYTES + 2 * name.length + valueBytes(record);
 }
 
