@@ -94,6 +94,10 @@ export class StartupSessionDeps implements Required<SessionDeps> {
     return this.node?.sentinel ?? LOADING_SENTINEL;
   }
 
+  get longScripts(): SessionDeps['longScripts'] {
+    return this.node?.longScripts;
+  }
+
   get search(): SessionDeps['search'] {
     return this.node?.search;
   }
