@@ -91,6 +91,15 @@ for (const leaders of PLACEMENTS) {
     }));
 }
 
+test('SCRIPT KILL ends a script that has only just started', (context) =>
+  withSlowScripts(context, [2, 2], async (cluster) => {
+    const runner = cluster.connect(1);
+    runner.send(ENDLESS);
+    await cluster.pass(30);
+    assert.deepEqual(await cluster.connect(3).run('SCRIPT KILL'), ['OK']);
+    assert.match(text(await runner.replies()), KILLED);
+  }));
+
 test('a forwarded script may run for minutes', (context) =>
   withSlowScripts(context, [2, 2], async (cluster) => {
     const runner = cluster.connect(1);

@@ -87,9 +87,9 @@ export class LongScripts {
   kill(tableIds: readonly number[], isFunction: boolean): Promise<KillResult> {
     const { promise, resolve } = Promise.withResolvers<KillResult>();
     const requestId = this.env.random.u32();
-    const results = new Set([this.killHere(tableIds, isFunction)]);
+    const results = new Set<KillResult>();
     const request = { kind: 'kill', requestId, tableIds, isFunction } as const;
-    const pending = new Set(this.peers);
+    const pending = new Set([this.node.nodeId]);
     const finish = (): void => {
       timer.cancel();
       this.killRequests.delete(requestId);
@@ -100,8 +100,8 @@ export class LongScripts {
       results.add(result);
       if (pending.delete(from) && pending.size === 0) finish();
     });
-    for (const peer of pending) if (!this.send(peer, request)) pending.delete(peer);
-    if (pending.size === 0) finish();
+    for (const peer of this.peers) if (this.send(peer, request)) pending.add(peer);
+    this.killSoon(request, (result) => this.killRequests.get(requestId)?.(this.node.nodeId, result));
     return promise;
   }
 
@@ -112,10 +112,8 @@ export class LongScripts {
         return this.node.router.forwarder.onStillRunning(from, message.session);
       case 'busy':
         return this.markBusy(message);
-      case 'kill': {
-        const result = this.killHere(message.tableIds, message.isFunction);
-        return void this.send(from, { kind: 'killReply', requestId: message.requestId, result });
-      }
+      case 'kill':
+        return this.killSoon(message, (result) => this.send(from, { kind: 'killReply', requestId: message.requestId, result }));
       case 'killReply':
         return this.killRequests.get(message.requestId)?.(from, message.result);
     }
@@ -125,7 +123,14 @@ export class LongScripts {
     this.timer?.cancel();
   }
 
-  private killHere(tableIds: readonly number[], isFunction: boolean): KillResult {
+  /** As in Redis, a script that has only just started is killed unless it ends by itself in a moment. */
+  private killSoon(request: ScriptMessage & { kind: 'kill' }, done: (result: KillResult) => void): void {
+    const result = this.killHere(request);
+    if (result !== 'none' || this.runs.size === 0) done(result);
+    else this.env.after(2 * LONG_MS, () => done(this.killHere(request)));
+  }
+
+  private killHere({ tableIds, isFunction }: ScriptMessage & { kind: 'kill' }): KillResult {
     let result: KillResult = 'none';
     for (const run of this.runs) {
       const { script, command } = run.execution;
