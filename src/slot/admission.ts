@@ -4,7 +4,7 @@
  *
  * 1. `execute` rejects the request, serves it on the read-only fast path, or blocks it until an element
  *    arrives (`slot/blocked/blocked-clients.ts`).
- * 2. `enqueue` makes it wait while cross-slot transactions hold locks on its keys
+ * 2. `enqueue` makes it wait while a transaction holds the slot's grant or locks on its keys
  *    (`slot/requests/lock-queue.ts`).
  * 3. `onLocksCleared` holds it while an earlier read of the same session acts as a *barrier* to later writes
  *    (`slot/requests/pending-request.ts`).
@@ -142,7 +142,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     return this.requests.queuedCount;
   }
 
-  /** Cross-slot transactions are checked by their coordinator, which knows their commands. */
+  /** Transactions are checked by the node that runs them, which knows their commands. */
   private spaceShortage(body: RequestBody): SpaceShortage | undefined {
     if (this.slot.isDiskFullFor(body)) return 'diskFull';
     const { state, stateMachine } = this.slot;

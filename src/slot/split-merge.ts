@@ -12,7 +12,7 @@
  * (`Slot.mayRead`) until its node has handed the rows over from one slot to the other.
  *
  * All waiting requests are then rejected as `moved`, including those whose keys stayed, and the clients'
- * nodes reroute them (`node/routing/session-queue.ts`).
+ * nodes reroute them (`node/routing/pipeline.ts`).
  */
 
 import type { Raft } from '../raft/raft.js';

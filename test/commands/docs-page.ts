@@ -58,14 +58,16 @@ function entryOf(spec: CommandSpec): string {
   return routing === undefined ? name : `${name} (${routing})`;
 }
 
-function routingOf({ policy, group, flags }: CommandSpec): string | undefined {
+function routingOf({ policy, group, flags, routing }: CommandSpec): string | undefined {
   switch (policy?.request) {
     case 'multi_shard':
-      return 'per slot';
+      return undefined;
     case 'all_shards':
-      return 'all slots';
+      return group === 'scripting' || routing === 'listKeys' || routing === 'randomKey'
+        ? 'all slots'
+        : undefined;
     case 'special':
-      if (group === 'transactions') return 'per slot';
+      if (group === 'transactions') return undefined;
       if (group !== 'scripting') return 'cursor';
       // Every slot has all libraries, so one slot answers a read.
       return flags.includes('write') ? 'all slots' : undefined;

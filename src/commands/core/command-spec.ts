@@ -25,8 +25,8 @@ export type { Args };
 import type { Session } from '../server/session.js';
 
 /**
- * Redis' request and response policies (command tips): how a multi-slot command is split, and how the partial
- * replies are merged.
+ * Redis' request and response policies (command tips): how a cluster client divides a command among shards, and merges the
+ * replies. Talus itself divides only commands without keys.
  */
 export interface ShardPolicy {
   readonly request: 'multi_shard' | 'all_shards' | 'special';

@@ -69,7 +69,7 @@ export interface Outcome {
 
 export interface CommandStateMachine {
   /**
-   * Runs a read-only *internal command*: a request that nodes send, for example in two-phase commit, and that
+   * Runs a read-only *internal command*: a request that nodes send, for example for a transaction, and that
    * clients cannot.
    */
   readInternal(view: View, step: InternalCommand): Reply;

@@ -1,10 +1,4 @@
-/**
- * Multi-key string commands: MGET, MSET and MSETNX.
- *
- * The router splits MGET and MSET by slot, so each handler call sees only its own slot's keys, and the
- * commands are atomic only within a slot. MSETNX is never split, because no single slot can tell whether any
- * of the keys exists.
- */
+/** Multi-key string commands: MGET, MSET and MSETNX. */
 import { array, bulk, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
 import { flagsAndCategories } from '../core/command-flags.js';

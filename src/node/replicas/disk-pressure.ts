@@ -89,8 +89,7 @@ export class DiskPressure {
     if (space >= DISK_CRITICAL) return true;
     if (body.kind !== 'step') return !checksOwnSpace(body) && body.commands.some(mayNeedSpace);
     const { command } = body;
-    // A cross-slot transaction is checked by its coordinator (`node/txn/space-check.ts`).
-    // Once it holds its locks, it must be able to finish.
+    // A transaction is checked before it runs (`node/txn/space-check.ts`), and must then be able to finish.
     return command.kind === 'load' && command.step === 'put';
   }
 

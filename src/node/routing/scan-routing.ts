@@ -11,11 +11,6 @@
  * - In a range-partitioned table, a numeric cursor encodes the slot's Raft group and refers to a key name
  *   that only the issuing replica remembers.
  * - A range-partitioned table also accepts a named cursor, `[name`, which contains the next key name itself.
- *
- * A slot may be split or merged while a SCAN is on its way to it. The command is then rerouted to the new
- * owner of the keys (`node/routing/reroute.ts`), but its sender still expects a reply that covers the
- * original slot. `clampScanCursor` and `clampScanReply` therefore restrict the scan to the original slot's
- * interval.
  */
 import type { Args } from '../../commands/core/command-spec.js';
 import { inclusiveBound, intervalForPattern } from '../../commands/keys/key-intervals.js';
@@ -132,52 +127,6 @@ export function toTableScanReply(reply: Reply, slot: number, table: TableSlots, 
     ? inclusiveBound(intervalOf(table, next).from as string)
     : String(firstCursorIn(table, next));
   return array([bulk(first), keys!]);
-}
-
-/**
- * Advances a rerouted SCAN's cursor to the start of the original slot's interval if it is before that
- * interval. After a merge, the new owner also has earlier keys, which the scan must skip.
- */
-export function clampScanCursor(table: TableSlots, { from }: Interval, argv: Args): Args {
-  const [scan, cursor, ...options] = argv as [Buffer, Buffer, ...Buffer[]];
-  const position = cursorPosition(cursor, isByRange(table));
-  if (position !== undefined && !isBefore(position, from)) return argv;
-  const isNumber = nameInCursor(cursor) === undefined;
-  // In a range-partitioned table, only a replica can resolve a numeric cursor, so a nonzero cursor is left
-  // unchanged.
-  if (isByRange(table) && isNumber && parseScanCursor(cursor) > 0) return argv;
-  const first = isNumber ? Buffer.from(String(cursorAt(table, from))) : inclusiveBound(from as string);
-  return [scan, first, ...options];
-}
-
-/**
- * Restricts the reply to a rerouted SCAN to the keys in `range`, the original slot's interval. At the end of
- * the range, the cursor is 0.
- */
-export function clampScanReply(reply: Reply, range: Interval): Reply {
-  const [cursor, page] = reply.kind === 'array' ? reply.items : [];
-  if (cursor?.kind !== 'bulk' || page?.kind !== 'array') return reply;
-  const byName = isByName(range.from);
-  const positions = page.items.map((key) => positionOfKey((key as Reply & { kind: 'bulk' }).bytes, byName));
-  const position = cursorPosition(cursor.bytes, byName);
-  const isPast = [...positions, ...(position === undefined ? [] : [position])].some(
-    (at) => !isBefore(at, range.to),
-  );
-  const keysInRange = page.items.filter((_, at) => isWithin(positions[at]!, range));
-  return array([isPast ? END_CURSOR : cursor, array(keysInRange)]);
-}
-
-const END_CURSOR = bulk('0');
-
-/**
- * Returns the `Position` (hash slot or key name) at which a cursor continues. `byName` is true for a
- * range-partitioned table. Returns undefined for a numeric cursor in such a table, which only a replica can
- * resolve.
- */
-function cursorPosition(cursor: Buffer, byName: boolean): Position | undefined {
-  const name = nameInCursor(cursor);
-  if (name !== undefined || byName) return name;
-  return Math.floor(parseScanCursor(cursor) / POSITIONS_PER_HASH);
 }
 
 /** Returns the same SCAN command with its cursor reset to the start of a slot. */

@@ -1,7 +1,7 @@
 /**
  * Applies one Raft log entry to the state of a slot (a shard). An entry holds a timestamp and a list of
  * *request bodies*. A body is a pipeline of client commands (`'pipelined'`), a transaction (`'atomic'`), or
- * one internal command (`'step'`), such as a split or a phase of a two-phase commit. The phase name
+ * one internal command (`'step'`), such as a split or the part of a transaction. The phase name
  * `'groups'` and the log field `group` also refer to request bodies, whereas `groupId` is the slot's Raft
  * group. The entry also has a *feature level*, the version of the command behavior that every replica must
  * use for it.

@@ -10,7 +10,7 @@
  * Invariants:
  * - An entry is applied before it commits only if this replica appended it as leader of the current term, and
  *   only once it is in the binlog file.
- * - The steps of two-phase commit are applied only once committed. Losing one would break the atomicity of its
+ * - The parts of cross-slot transactions are applied only once committed. Losing one would break the atomicity of its
  *   transaction, which may include quorum tables.
  * - The Raft log is authoritative. As soon as it lacks an applied entry, the state is not used until it has
  *   been rolled back.

@@ -12,8 +12,13 @@ export type KeyLockSet = ReadonlyMap<string, LockMode>;
 /** Stands for all keys of a slot. No key has this name, because names are latin1. */
 export const EVERY_KEY = '\u{100}';
 
+/** A function is called only if the locks are needed. Most parts are resolved before any request asks for their keys. */
+export type LockSource = KeyLockSet | (() => KeyLockSet);
+
 export class LockTable<Owner> {
   private readonly locks = new Map<Owner, KeyLockSet>();
+  /** The owners that are not in `locks` and `owners` yet. */
+  private readonly unindexed = new Map<Owner, () => KeyLockSet>();
   /**
    * The owners of each key. Almost every key has a single owner, which is stored directly; a key with several
    * owners gets a `Holders` object.
@@ -21,24 +26,37 @@ export class LockTable<Owner> {
   private readonly owners = new Map<string, Owner | Holders<Owner>>();
 
   get isEmpty(): boolean {
-    return this.locks.size === 0;
+    return this.locks.size + this.unindexed.size === 0;
   }
 
   get(owner: Owner): KeyLockSet | undefined {
+    this.index();
     return this.locks.get(owner);
   }
 
+  sourceOf(owner: Owner): LockSource | undefined {
+    return this.unindexed.get(owner) ?? this.locks.get(owner);
+  }
+
   /** Replaces the owner's locks. Passing undefined releases them. */
-  set(owner: Owner, lock: KeyLockSet | undefined): void {
-    for (const name of this.locks.get(owner)?.keys() ?? []) this.remove(name, owner);
-    this.locks.delete(owner);
+  set(owner: Owner, lock: LockSource | undefined): void {
+    if (!this.unindexed.delete(owner)) {
+      for (const name of this.locks.get(owner)?.keys() ?? []) this.remove(name, owner);
+      this.locks.delete(owner);
+    }
     if (lock === undefined) return;
+    if (typeof lock === 'function') return void this.unindexed.set(owner, lock);
     this.locks.set(owner, lock);
     for (const name of lock.keys()) this.add(name, owner);
   }
 
+  private index(): void {
+    if (this.unindexed.size > 0) for (const [owner, source] of this.unindexed) this.set(owner, source());
+  }
+
   clear(): void {
     this.locks.clear();
+    this.unindexed.clear();
     this.owners.clear();
   }
 
@@ -47,11 +65,13 @@ export class LockTable<Owner> {
    * true are ignored.
    */
   hasConflict(name: string, mode: LockMode, isExempt: (owner: Owner) => boolean = () => false): boolean {
+    this.index();
     return this.hasOwnConflict(name, mode, isExempt) || this.hasOwnConflict(EVERY_KEY, mode, isExempt);
   }
 
   /** Returns true if a lock names this key. */
   has(name: string): boolean {
+    this.index();
     return this.owners.has(name);
   }
 

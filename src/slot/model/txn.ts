@@ -226,8 +226,8 @@ export interface View {
    */
   dryRun<Result>(run: () => Result): Result;
   /**
-   * Returns records and pages as the storage engine encodes them, so that a cross-slot transaction can run on
-   * them at its coordinator (`slot/state/write-set.ts`). Here a row is a key-value pair of the engine, not a
+   * Returns records and pages as the storage engine encodes them, so that a transaction can run on
+   * them on another node (`slot/state/write-set.ts`). Here a row is a key-value pair of the engine, not a
    * row of a stream, and `names` are engine keys without the replica's prefix.
    */
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];

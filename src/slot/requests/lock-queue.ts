@@ -30,7 +30,7 @@ import {
   releasedTxnId,
 } from '../model/internal-commands.js';
 import { toKeyName } from '../model/key-encoding.js';
-import { type KeyLockSet, LockTable } from '../model/lock-table.js';
+import { type KeyLockSet, type LockSource, LockTable } from '../model/lock-table.js';
 import {
   hasKeylessCommand,
   hasUndeclaredKeys,
@@ -40,7 +40,7 @@ import {
 import type { StateMachine } from '../model/state-machine.js';
 import { Grants } from '../txn/grants.js';
 import type { KeyLocks } from '../txn/key-locks.js';
-import { locksOfChanges } from '../txn/part.js';
+import { lazyLocksOf } from '../txn/part.js';
 import type { PendingRequest, PendingWrite } from './pending-request.js';
 import type { RejectionReason, SlotRequest } from './request.js';
 import type { ServedSlot } from './served-slot.js';
@@ -126,12 +126,17 @@ export class LockQueue<R> {
   addPart(write: PendingWrite<R>, part: PartCommand): void {
     if (this.locks.grantee !== part.txnId) return write.complete({ kind: 'rejected', reason: 'timeout' });
     write.followsIndex = this.slot.applier.index;
-    if (part.groupIds.length > 1) this.lockUntilLogged(write, part, locksOfChanges(part.changes));
+    if (part.groupIds.length > 1)
+      this.lockUntilLogged(
+        write,
+        part,
+        lazyLocksOf(() => part.changes),
+      );
     this.admission.onLocksCleared(write);
     this.grants.revoke();
   }
 
-  private lockUntilLogged(pending: PendingRequest<R>, command: InternalCommand, lock: KeyLockSet): void {
+  private lockUntilLogged(pending: PendingRequest<R>, command: InternalCommand, lock: LockSource): void {
     this.locks.addPending(command, lock);
     pending.request = withCompletionHook(pending.request, (isRejected) => {
       this.locks.removePending(command);
@@ -173,7 +178,7 @@ export class LockQueue<R> {
     // target slot, for which the merge waits in turn.
     if (lockRequest !== undefined && this.slot.state.ownership.isMergingAway) return reject(entry, 'timeout');
     if (this.mayPass(entry)) return this.pass(entry);
-    // The transaction holds locks in other slots, so waiting could deadlock (`node/txn/lock-set.ts`). It may
+    // The transaction holds locks in other slots, so waiting could deadlock. It may
     // only wait for a transaction that is already releasing its locks.
     if (lockRequest?.command.waits === false && !this.mayPass(entry, true)) return reject(entry, 'busy');
     this.waiting.push(entry);

@@ -13,7 +13,7 @@ import type { SlotRequest } from './request.js';
 /**
  * How long a session is remembered. The rest of a pipeline arrives well within this time. The limit exists so
  * that a node that cannot learn the new topology can still reach the keys that stayed. If a command is
- * overtaken anyway, its node rejects it (`node/routing/overtaken.ts`).
+ * overtaken anyway, its node rejects it (`node/routing/pipeline.ts`).
  */
 const RETENTION_MS = 2000;
 
@@ -42,7 +42,7 @@ export class ReroutedSessions {
    * current `expectedRange`, like a region epoch in TiKV. That alone does not suffice, because a sender can learn of
    * a change before a new leader has applied it.
    *
-   * Internal commands (`kind: 'step'`), such as those of a transaction coordinator, are never rejected here.
+   * Internal commands (`kind: 'step'`), such as those of a transaction, are never rejected here.
    */
   mustReject(ownership: KeyOwnership, request: RoutedRequest): boolean {
     if (this.untilMs.size === 0) return false;

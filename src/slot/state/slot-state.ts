@@ -359,8 +359,18 @@ export class SlotState {
   }
 
   publishInternal(changes: InternalChanges | readonly (readonly [string, Buffer | undefined])[]): void {
+    const { internal, newInternalNames } = this.buffer.active;
+    for (const [name, value] of changes) {
+      // The records of a transaction rarely outlive a layer, and then need no deletion in the engine.
+      if (value === undefined && newInternalNames.delete(name)) internal.delete({ name, value });
+      else if (
+        internal.put({ name, value }) === undefined &&
+        value !== undefined &&
+        this.internal.get(name) === undefined
+      )
+        newInternalNames.add(name);
+    }
     this.internal.apply(changes);
-    for (const [name, value] of changes) this.buffer.active.internal.put({ name, value });
   }
 
   /** Removes all keys immediately. The data on disk is garbage collected later. */

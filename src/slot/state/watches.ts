@@ -1,7 +1,7 @@
 /**
  * Change tracking for WATCH (optimistic transactions): records which watched keys have been modified
  * ("touched") since they were watched. The same hooks also notify blocked clients, client-side caching and
- * optimistic cross-slot reads.
+ * the cross-slot reads of a mixed cluster.
  *
  * The slot's leader keeps this data in memory. When it cannot tell whether a key has changed (after a leader
  * change, a state replacement, or an eviction beyond `WATCHED_KEYS_MAX`), it reports the key as touched, and

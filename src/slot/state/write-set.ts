@@ -1,7 +1,5 @@
 /**
- * The participant's data path for cross-slot transactions (docs/internals/transactions.md). The transaction
- * executes at its coordinator. This slot sends it records and pages in their storage encoding, and receives
- * the changes back as a *write set*.
+ * Encodes a *write set*: the rows that a transaction has changed in one slot (docs/internals/transactions.md).
  *
  * A *record* holds a key's type, expiry and value. A large value is stored in separate *pages* under its
  * *generation*: an id that consists of the index of the log entry that created the value, an ordinal within
@@ -16,7 +14,7 @@
  * Records are encoded by `slot/state/record-codec.ts`, positions by `slot/model/position.ts`, and pages by
  * `slot/tree/page.ts`.
  *
- * A generation that was created at the coordinator has no log index yet. It is assigned a generation of this
+ * A generation that the transaction has created has no log index yet. It is assigned a generation of this
  * slot when the write set is applied.
  */
 

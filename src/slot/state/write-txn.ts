@@ -376,8 +376,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   /**
-   * Returns the changes that `commit` would apply, as a *write set*. The coordinator of a cross-slot
-   * transaction sends it to the slot that owns the keys, which passes it to `applyWriteSet`.
+   * Returns the changes that `commit` would apply, as a *write set*. A transaction logs it in the slot that owns
+   * the keys, which passes it to `applyWriteSet`.
    */
   toWriteSet(): WriteSet {
     const records = new Map<string, KeyRecord | undefined>();

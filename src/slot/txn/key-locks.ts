@@ -12,8 +12,14 @@
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { decodeList } from '../model/list-codec.js';
-import { EVERY_KEY, type KeyLockSet, type LockMode, LockTable } from '../model/lock-table.js';
-import { decodePartRecord, locksOfChanges, UNRESOLVED_PREFIX } from './part.js';
+import {
+  EVERY_KEY,
+  type KeyLockSet,
+  type LockMode,
+  type LockSource,
+  LockTable,
+} from '../model/lock-table.js';
+import { decodePartRecord, lazyLocksOf, UNRESOLVED_PREFIX } from './part.js';
 
 const PREFIX = 'lock:';
 
@@ -66,9 +72,12 @@ export function mergeLocksInto(held: Map<string, LockMode>, added: KeyLockSet): 
 function locksInRecord(
   name: string,
   value: Buffer | undefined,
-): [string, KeyLockSet | undefined] | undefined {
+): [string, LockSource | undefined] | undefined {
   if (name.startsWith(UNRESOLVED_PREFIX))
-    return [name.slice(UNRESOLVED_PREFIX.length), value && locksOfChanges(decodePartRecord(value).changes)];
+    return [
+      name.slice(UNRESOLVED_PREFIX.length),
+      value && lazyLocksOf(() => decodePartRecord(value).changes),
+    ];
   return name.startsWith(PREFIX) ? [name.slice(PREFIX.length), value && decodeLock(value)] : undefined;
 }
 
@@ -112,10 +121,7 @@ export class KeyLocks {
    */
   isEmpty = true;
 
-  /**
-   * Like `isEmpty`, but also counts locks without keys. A transaction takes such a lock in its coordinator
-   * slot if it only changes keys of other slots.
-   */
+  /** Like `isEmpty`, but also counts locks without keys. */
   get hasNoLockHolders(): boolean {
     return this.isEmpty && this.ordinals.size === 0;
   }
@@ -149,7 +155,7 @@ export class KeyLocks {
 
   /**
    * Returns true if an applied exclusive lock covers the key. The local value may then be stale, because the
-   * transaction may already have committed at its coordinator. Ignores locks newer than the ordinal `since`,
+   * transaction may already have committed. Ignores locks newer than the ordinal `since`,
    * and the locks of `txnId`.
    */
   blocksRead(name: string, since = this.newestOrdinal, txnId?: string): boolean {
@@ -210,26 +216,26 @@ export class KeyLocks {
     this.pending.clear();
     this.releasing.clear();
     this.inLog.clear();
-    for (const txnId of this.ordinals.keys()) this.inLog.set(txnId, this.applied.get(txnId));
+    for (const txnId of this.ordinals.keys()) this.inLog.set(txnId, this.applied.sourceOf(txnId));
     this.releaseCount++;
     this.updateIsEmpty();
   }
 
-  addPending(command: object, lock: KeyLockSet): void {
+  addPending(command: object, lock: LockSource): void {
     this.pending.set(command, lock);
     this.updateIsEmpty();
   }
 
   /** Removes a pending lock, either because it has been logged or because it never will be. */
   removePending(command: object): void {
-    if (this.pending.get(command) === undefined) return;
+    if (this.pending.sourceOf(command) === undefined) return;
     this.pending.set(command, undefined);
     this.releaseCount++;
     this.updateIsEmpty();
   }
 
   onPendingLogged(txnId: string, command: object): void {
-    const lock = this.pending.get(command);
+    const lock = this.pending.sourceOf(command);
     if (lock !== undefined) this.onLogged(txnId, lock);
     this.removePending(command);
   }
@@ -238,14 +244,14 @@ export class KeyLocks {
    * Records that this leader appended a transaction's lock to its log or, if `lock` is undefined, the release
    * of all its locks.
    */
-  onLogged(txnId: string, lock: KeyLockSet | undefined): void {
+  onLogged(txnId: string, lock: LockSource | undefined): void {
     this.isLogAhead = true;
-    this.inLog.set(txnId, lock && mergeLocks(this.inLog.get(txnId), lock));
+    this.inLog.set(txnId, typeof lock === 'object' ? mergeLocks(this.inLog.get(txnId), lock) : lock);
     if (lock === undefined) this.releaseCount++;
     this.updateIsEmpty();
   }
 
-  private apply(txnId: string, lock: KeyLockSet | undefined): void {
+  private apply(txnId: string, lock: LockSource | undefined): void {
     this.applied.set(txnId, lock);
     if (!this.isLogAhead) this.inLog.set(txnId, lock);
     this.ordinals.delete(txnId);

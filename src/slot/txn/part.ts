@@ -102,8 +102,16 @@ export function keysOfWriteSet(writeSet: Buffer): readonly Buffer[] {
   });
 }
 
-/** Returns the locks that an unresolved part holds. */
-export function locksOfChanges(bytes: Buffer): KeyLockSet {
+/** Returns the locks that an unresolved part with these encoded changes holds. They are decoded on first use. */
+export function lazyLocksOf(changes: () => Buffer): () => KeyLockSet {
+  let locks: KeyLockSet | undefined;
+  return () => {
+    locks ??= locksOfChanges(changes());
+    return locks;
+  };
+}
+
+function locksOfChanges(bytes: Buffer): KeyLockSet {
   const { clears, writeSet, effects, readKeys } = decodeChanges(bytes);
   const locks = new Map<string, LockMode>();
   if (clears) return locks.set(EVERY_KEY, 'exclusive');

@@ -37,8 +37,9 @@ export class Ledger {
   applied(entry: CommandEntry): void {
     for (const body of entry.bodies) {
       if (body.kind === 'step') this.stepApplied(body.command);
-      else for (const argv of body.commands)
-        for (const value of uniqueValuesOf(argv.map(latin1))) this.recordLogged(value);
+      else
+        for (const argv of body.commands)
+          for (const value of uniqueValuesOf(argv.map(latin1))) this.recordLogged(value);
     }
   }
 

@@ -52,6 +52,8 @@ export class Layer {
   readonly postings = new Memtable(POSTINGS);
   readonly reclaims = new Memtable(RECLAIMS);
   readonly internal = new Memtable(INTERNAL);
+  /** The records in `internal` that did not exist before this layer. */
+  readonly newInternalNames = new Set<string>();
   /** In the order in which they are written. */
   readonly tables: readonly RowTable<unknown>[] = [
     this.packed,

@@ -33,7 +33,7 @@ export interface PoolStats {
    * first election and leadership transfers are not counted.
    */
   elections: number;
-  /** Number of cross-slot transactions that this node has accepted as their coordinator. */
+  /** Number of requests that this node has run in a batch across slots. */
   crossSlotTxns: number;
   /** Number of times that such a transaction, or a batch of them, had to run its commands again. */
   crossSlotRetries: number;
