@@ -41,6 +41,14 @@ export class Queue<Item> {
     this.items[this.placeOf(this.count++)] = item;
   }
 
+  unshift(item: Item): void {
+    if (this.count === this.items.length) this.resize(Math.max(CAPACITY_MIN, 2 * this.count));
+    this.head = this.placeOf(-1);
+    this.items[this.head] = item;
+    this.count++;
+    this.shifted--;
+  }
+
   shift(): Item | undefined {
     if (this.count === 0) return undefined;
     const { head } = this;

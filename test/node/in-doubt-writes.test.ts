@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import type { WriteVerdict } from '../../src/node/routing/outcome-query.js';
-import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
+import type { RouteOutcome } from '../../src/node/routing/route.js';
 import { encodeReplyMessage, type WireReply } from '../../src/node/routing/wire.js';
 import { bulk } from '../../src/resp/reply.js';
 import { GROUP, RouterHarness } from './router-harness.js';
@@ -165,17 +165,9 @@ test('the low-water mark is the oldest write that has not completed', () => {
 
 function submitRead(harness: RouterHarness, text: string): void {
   const { spec, argv } = resolveCommand(text.split(' ').map((arg) => Buffer.from(arg))) as Request;
-  const command = {
-    sender: {} as CommandSender,
-    table: harness.table,
-    slot: 0,
-    spec,
-    argv,
-    rerouteDeadlineMs: undefined,
-  };
   const done = ({ kind }: RouteOutcome): void => void harness.replies.push(`${text} -> ${kind}`);
   const body = { kind: 'pipelined', commands: [argv] } as const;
-  harness.session.execute(GROUP, { kind: 'read', allowFollowerRead: false, body, command, done });
+  harness.session.execute(GROUP, { kind: 'read', allowFollowerRead: false, body, spec, done });
 }
 
 const accesses = ({ sent }: RouterHarness) =>

@@ -3,16 +3,18 @@
  * tells them to. Forwarded requests are recorded in `sent`, and requests to local replicas in `local`.
  */
 
-import assert from 'node:assert/strict';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { TableInfo } from '../../src/cluster/topology.js';
 import { type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import { Forwarder, type Leadership, type RemovalProof } from '../../src/node/routing/forwarder.js';
 import { LeaderCache } from '../../src/node/routing/leader-cache.js';
 import type { OutcomeQuery } from '../../src/node/routing/outcome-query.js';
 import { encodePayload, type Payload } from '../../src/node/routing/payload.js';
-import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
+import { Pipeline } from '../../src/node/routing/pipeline.js';
+import type { RouteOutcome } from '../../src/node/routing/route.js';
 import { Router } from '../../src/node/routing/router.js';
 import { SessionQueue } from '../../src/node/routing/session-queue.js';
+import { type PipelineClient, planUnit, Unit } from '../../src/node/routing/unit.js';
 import { decodeRequest, encodeReplyMessage, type WireRequest } from '../../src/node/routing/wire.js';
 import { encodeReply } from '../../src/resp/encoder.js';
 import { bulk, type Reply } from '../../src/resp/reply.js';
@@ -25,6 +27,8 @@ import { NO_SLOTS } from './forwarding-cluster.js';
 
 export const SELF = 1;
 export const GROUP = 7;
+
+const CLIENT: PipelineClient = { isConfined: false, allowFollowerRead: false, scriptUser: () => undefined };
 
 export interface Sent {
   readonly peer: number;
@@ -69,6 +73,7 @@ export class RouterHarness {
   readonly leaders: LeaderCache;
   readonly router: Router;
   readonly session: SessionQueue;
+  readonly pipeline: Pipeline;
 
   constructor(settings = { requestTimeoutMs: 5000, noLeaderTimeoutMs: 2000 }) {
     const slots = {
@@ -79,7 +84,7 @@ export class RouterHarness {
           groupId,
           request,
           expectedTerm,
-          commandText: joinArgs(encodePayload(request.body)[0]!),
+          commandText: formatBody(request.body),
         };
         this.local.push(call);
         this.onLocal?.(call);
@@ -114,6 +119,7 @@ export class RouterHarness {
         topology: () => ({
           layout: this.layout,
           epoch: 1,
+          featureLevel: this.featureLevel(),
           expectedRange: () => undefined,
           tableById: (tableId) => this.tableById(tableId),
         }),
@@ -125,7 +131,8 @@ export class RouterHarness {
       this.leaders,
       settings,
     );
-    this.session = new SessionQueue(this.router, 'session');
+    this.session = new SessionQueue(this.router, 'session', { noTouch: false });
+    this.pipeline = new Pipeline(this.session, CLIENT);
   }
 
   setLeader(nodeId: number, term: number, groupId = GROUP): void {
@@ -137,12 +144,11 @@ export class RouterHarness {
     this.submit('read', commandText, GROUP, this.session, true);
   }
 
-  /** If true, a request that is rejected because its keys moved is retried at the same slot. */
-  reroutes = false;
+  featureLevel = (): number => FEATURE_LEVEL;
   /** Change this to signal that keys may have moved to other slots. */
   layout = 0;
   tableById = (_tableId: number): TableInfo | undefined => this.table;
-  /** The table that rerouted commands use. */
+  /** The table that the pipeline's commands use. */
   table: TableInfo = {
     ...{ tableId: 0, name: 'default', slots: 1, replicas: 3, mode: 'quorum' },
     groups: [{ groupId: GROUP, birthNodeIds: [2, 3] }],
@@ -159,27 +165,40 @@ export class RouterHarness {
     const done = (outcome: RouteOutcome): void =>
       void this.replies.push(`${commandText} -> ${formatOutcome(outcome)}`);
     const request = { kind, allowFollowerRead, body: { kind: 'pipelined', commands } } as const;
-    if (!this.reroutes) return session.execute(groupId, { ...request, done });
-    const sender: CommandSender = {
-      route: (_table, _slot, _row, _argv, ended) =>
-        session.execute(groupId, { ...request, skipsHold: true, done: ended }),
-      runAsDistTxn: () => assert.fail('a table with one slot needs no cross-slot transaction'),
-    };
-    const { spec, argv } = resolveCommand([Buffer.from('GET'), Buffer.from(commandText)]) as Request;
-    const command = { sender, table: this.table, slot: 0, spec, argv, rerouteDeadlineMs: undefined };
-    session.execute(groupId, { ...request, command, done });
+    session.execute(groupId, { ...request, done });
+  }
+
+  /** Adds each command to the pipeline as a unit. */
+  send(...commandTexts: readonly string[]): void {
+    for (const text of commandTexts) {
+      const request = resolveCommand(text.split(' ').map((arg) => Buffer.from(arg))) as Request;
+      const unit = new Unit([{ table: this.table, request }], (outcome) =>
+        this.replies.push(`${text} -> ${formatOutcome(outcome)}`),
+      );
+      this.pipeline.add(planUnit(unit, this.router.node.topology(), CLIENT));
+    }
+  }
+
+  /** Replaces the table, as a split or merge does. */
+  setTable(table: TableInfo): void {
+    this.table = table;
+    this.layout++;
   }
 
   get sentCommands(): string[] {
     return this.sent.map(({ peer, commandText }) => `${peer}: ${commandText}`);
   }
 
-  done(one: Sent, value = 'ok', at?: LogPosition): void {
-    const writer = new ReplyWriter();
-    encodeReply(bulk(value), 'peer', writer);
+  /** Replies with one bulk string for each value. */
+  done(one: Sent, values: string | readonly string[] = 'ok', at?: LogPosition): void {
+    const replies = [values].flat().map((value) => {
+      const writer = new ReplyWriter();
+      encodeReply(bulk(value), 'peer', writer);
+      return Buffer.from(writer.take());
+    });
     const { requestId } = one.request;
     this.forwarder.onReply(
-      encodeReplyMessage({ kind: 'done', requestId, replies: [writer.take()], ...(at && { at }) }),
+      encodeReplyMessage({ kind: 'done', requestId, replies, ...(at && { at }) }),
     );
   }
 
@@ -205,7 +224,7 @@ export class RouterHarness {
     if (stream !== 'request' || this.unreachable.has(to)) return false;
     const request = decodeRequest(bytes);
     if (request.kind === 'execute') {
-      this.sent.push({ peer: to, request, commandText: joinArgs(encodePayload(request.body)[0]!) });
+      this.sent.push({ peer: to, request, commandText: formatBody(request.body) });
       return true;
     }
     if (request.kind === 'outcomes')
@@ -228,8 +247,10 @@ export class RouterHarness {
   }
 }
 
-function joinArgs(args: readonly Buffer[]): string {
-  return args.map(String).join(' ');
+/** A transaction is shown as the list of its commands in brackets. */
+function formatBody(body: Payload): string {
+  if (body.kind !== 'distTxn') return encodePayload(body)[0]!.join(' ');
+  return `[${body.commands.map(({ argv }) => argv.join(' ')).join(', ')}]`;
 }
 
 export function formatOutcome(outcome: RouteOutcome): string {

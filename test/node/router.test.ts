@@ -45,22 +45,6 @@ test('commands wait for pending ones before going to a new leader, and other slo
   assert.deepEqual(harness.sentCommands, ['2: a', '3: elsewhere', '3: b']);
 });
 
-test('commands do not overtake those routed by an older slot layout', () => {
-  const harness = new RouterHarness();
-  harness.setLeader(2, 5);
-  harness.setLeader(3, 1, GROUP + 1);
-  harness.submit('write', 'a');
-  harness.layout = 1;
-  harness.submit('write', 'b');
-  harness.layout = 2;
-  harness.submit('write', 'c', GROUP + 1);
-  assert.deepEqual(harness.sentCommands, ['2: a']);
-  harness.done(harness.sent[0]!);
-  assert.deepEqual(harness.sentCommands, ['2: a', '2: b']);
-  harness.done(harness.sent[1]!);
-  assert.deepEqual(harness.sentCommands, ['2: a', '2: b', '3: c']);
-});
-
 test('commands rejected by a former leader are retried in order, once all pending ones have ended', () => {
   const harness = new RouterHarness();
   harness.setLeader(2, 5);
@@ -75,21 +59,6 @@ test('commands rejected by a former leader are retried in order, once all pendin
   assert.deepEqual(harness.replies, []);
 });
 
-test('commands that follow a rerouted command stay behind it', () => {
-  const harness = new RouterHarness();
-  harness.reroutes = true;
-  harness.setLeader(2, 5);
-  harness.submit('write', 'a');
-  harness.submit('read', 'b');
-  harness.rejected(harness.sent[1]!, 'notLeader');
-  harness.rejected(harness.sent[0]!, 'moved');
-  harness.submit('read', 'c');
-  harness.setLeader(2, 6);
-  assert.deepEqual(harness.sentCommands.slice(2), ['2: a', '2: b']);
-  for (const one of harness.sent.slice(2)) harness.done(one);
-  assert.deepEqual(harness.sentCommands.slice(4), ['2: c']);
-});
-
 test('a leader hint in a rejection does not let a later waiting command go first', () => {
   const harness = new RouterHarness();
   harness.setLeader(2, 5);
@@ -100,57 +69,20 @@ test('a leader hint in a rejection does not let a later waiting command go first
   assert.deepEqual(harness.sentCommands, ['2: a', '3: a', '3: b']);
 });
 
-test('a leader hint does not let a later command overtake a rerouted one', () => {
-  const harness = new RouterHarness();
-  harness.reroutes = true;
-  harness.setLeader(2, 5);
-  harness.submit('write', 'a');
-  harness.submit('write', 'b');
-  harness.leaders.forgetNode(2);
-  harness.submit('write', 'c');
-  harness.rejected(harness.sent[0]!, 'moved');
-  harness.rejected(harness.sent[1]!, 'notLeader', { nodeId: 3, term: 6 });
-  assert.deepEqual(harness.sentCommands.slice(2), ['3: a', '3: b', '3: c']);
-});
-
-test('a held command does not overtake an earlier one that the local slot rejects at once as moved', async () => {
-  const harness = new RouterHarness();
-  harness.reroutes = true;
-  harness.setLeader(harness.router.nodeId, 5);
-  harness.submit('write', 'a');
-  harness.layout = 1;
-  // Rerouting waits for this command.
-  harness.setLeader(3, 1, GROUP + 1);
-  harness.submit('write', 'other', GROUP + 1);
-  harness.submit('read', 'b');
-  harness.submit('write', 'c');
-  harness.onLocal = ({ request }) => {
-    if (harness.local.length === 2) request.done({ kind: 'rejected', reason: 'moved' });
-    else request.done({ kind: 'done', replies: [{ kind: 'simple', text: 'ok' }] });
-  };
-  harness.local[0]!.request.done({ kind: 'done', replies: [{ kind: 'simple', text: 'ok' }] });
-  harness.done(harness.sent[0]!);
-  await harness.clock.pass(200);
-  assert.deepEqual(
-    harness.local.map(({ commandText }) => commandText),
-    ['a', 'b', 'b', 'c'],
-  );
-});
-
 for (const reason of ['tableFull', 'busy', 'notLeader', 'moved'] as const)
-  for (const waitsFor of ['a hold', 'a leader'])
+  for (const waitsFor of ['a task', 'a leader'])
     test(`a long pipeline that waits for ${waitsFor} can be rejected at once as ${reason}`, async () => {
       const harness = new RouterHarness();
       const count = 10_000;
       const lead = () => harness.setLeader(harness.router.nodeId, 5);
       harness.onLocal = ({ request }) => request.done({ kind: 'rejected', reason });
-      if (waitsFor === 'a hold') {
+      if (waitsFor === 'a task') {
         lead();
-        void harness.session.runExclusive(async () => {});
+        harness.pipeline.runTask(queueMicrotask);
       }
-      for (let at = 0; at < count; at++) harness.submit('write', `${at}`);
+      for (let at = 0; at < count; at++) harness.send(`SET k ${at}`);
       lead();
-      await harness.clock.pass(3000);
+      await harness.clock.pass(4500);
       assert.equal(harness.replies.length, count);
     });
 

@@ -1,10 +1,9 @@
 /**
- * Tests commands that span slots: how they are split, how the replies are merged, and when the command may be
- * reported as not executed.
+ * Tests commands that span slots: where they are routed, how the replies to those without keys are merged, and when
+ * such a command may be reported as not executed.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as fc from 'fast-check';
 import { lookupCommand, type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import type { RouteOutcome } from '../../src/node/routing/route.js';
 import { firstCursorIn, toTableScanReply } from '../../src/node/routing/scan-routing.js';
@@ -47,10 +46,10 @@ const rejected: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 const unknown: RouteOutcome = { kind: 'unknown' };
 const partial: RouteOutcome = { kind: 'unknown', reason: 'partial' };
 
-test('keys of one slot are routed unchanged, and other commands are split only if their policy allows it', () => {
+test('keys of one slot are routed unchanged, and keys of several slots need a transaction', () => {
   assert.deepEqual(plan('get a'), { kind: 'one', slot: slotOf('a') });
   assert.deepEqual(plan('mset {t}a 1 {t}b 2'), { kind: 'one', slot: slotOf('{t}a') });
-  assert.equal(plan('mget a b c d').kind, 'parts');
+  for (const line of ['mget a b c d', 'mset a 1 b 2', 'del a b c']) assert.equal(plan(line).kind, 'crossSlot');
   assert.equal(plan('msetnx a 1 b 2 c 3').kind, 'crossSlot');
   assert.equal(plan('rename a b').kind, 'crossSlot');
 });
@@ -66,45 +65,13 @@ test('SORT stays in one slot only if its patterns resolve to the slot of its key
   assert.deepEqual(plan('sort l by w_* get h_*->f', 1), { kind: 'one', slot: 0 });
 });
 
-test('commands are never split in a table with one slot', () => {
+test('a command needs no transaction in a table with one slot', () => {
   for (const line of ['mget a b c', 'msetnx a 1 b 2', 'rename a b']) {
     assert.deepEqual(plan(line, 1), { kind: 'one', slot: 0 });
   }
 });
 
-test('MGET returns values in request order, even with repeated keys', async () => {
-  const arg = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f', '{a}1');
-  await fc.assert(
-    fc.property(fc.array(arg, { minLength: 1, maxLength: 12 }), (keys) => {
-      const line = `mget ${keys.join(' ')}`;
-      if (plan(line).kind === 'one') return;
-      const replies = parts(line).parts.map(({ argv }) =>
-        done(array(argv.slice(1).map((key) => bulk(`v-${key}`)))),
-      );
-      const merged = mergeParts(line, replies);
-      assert.deepEqual(merged, done(array(keys.map((key) => bulk(`v-${key}`)))));
-    }),
-  );
-});
-
-test('MSET keeps its pairs in order, so that the last value of a repeated key wins', () => {
-  const { parts: planned } = parts('mset a 1 b 2 {a}x 3 a 4');
-  const bySlot = planned.map(({ slot, argv }) => [slot, argv.map(String).join(' ')]);
-  assert.deepEqual(bySlot, [
-    [slotOf('a'), 'mset a 1 {a}x 3 a 4'],
-    [slotOf('b'), 'mset b 2'],
-  ]);
-  assert.deepEqual(mergeParts('mset a 1 b 2', [done(OK), done(OK)]), done(OK));
-});
-
 test('integer replies are summed', () => {
-  assert.deepEqual(
-    mergeParts(
-      'del a b c',
-      [1, 0, 1].map((count) => done(integer(count))),
-    ),
-    done(integer(2)),
-  );
   const allSlots = parts('dbsize');
   assert.equal(allSlots.parts.length, SLOTS);
   const counted = mergeOutcomes(
@@ -139,17 +106,17 @@ test('RANDOMKEY may return the key of any non-empty slot', () => {
 });
 
 test('a write is reported as rejected only if no part can have been applied', () => {
-  const line = 'del a b c';
+  const line = 'flushdb';
   assert.deepEqual(mergeParts(line, [rejected, rejected, rejected]), rejected);
-  assert.deepEqual(mergeParts(line, [rejected, done(integer(1)), rejected]), partial);
+  assert.deepEqual(mergeParts(line, [rejected, done(OK), rejected]), partial);
   assert.deepEqual(mergeParts(line, [rejected, unknown, rejected]), unknown);
   const errorReply = done(error('ERR no'));
   assert.deepEqual(mergeParts(line, [errorReply, errorReply, errorReply]), errorReply);
-  assert.deepEqual(mergeParts(line, [errorReply, done(integer(1)), done(integer(0))]), partial);
+  assert.deepEqual(mergeParts(line, [errorReply, done(OK), done(OK)]), partial);
 });
 
 test('a read is rejected if any part is rejected', () => {
-  assert.deepEqual(mergeParts('mget a b c', [done(array([OK])), rejected, done(array([OK]))]), rejected);
+  assert.deepEqual(mergeParts('dbsize', [done(integer(1)), rejected, done(integer(1))]), rejected);
 });
 
 test("SCAN is routed to its cursor's slot, and continues with the next slot at the end", () => {

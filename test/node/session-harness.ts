@@ -111,6 +111,7 @@ export class SessionHarness {
     Object.defineProperty(this.view, 'nodeId', { value: SELF });
     routing.onLocal = (call) => this.serve(call);
     routing.tableById = (tableId) => this.topology.tableById(tableId);
+    routing.featureLevel = () => this.topology.featureLevel;
     this.deps = {
       router: routing.router,
       leaders: routing.leaders,

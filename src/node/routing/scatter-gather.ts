@@ -155,7 +155,7 @@ const PARTIAL: RouteOutcome = { kind: 'unknown', reason: 'partial' };
  * Merges the outcomes of the parts, given in the order of `parts`. `random` picks the reply when one part
  * replies for all, as with RANDOMKEY.
  */
-function mergeOutcomes(
+export function mergeOutcomes(
   spec: CommandSpec,
   plan: Plan & { kind: 'parts' },
   outcomes: readonly RouteOutcome[],
