@@ -28,7 +28,11 @@ import { NO_SLOTS } from './forwarding-cluster.js';
 export const SELF = 1;
 export const GROUP = 7;
 
-const CLIENT: PipelineClient = { isConfined: false, allowFollowerRead: false, scriptUser: () => undefined };
+export const CLIENT: PipelineClient = {
+  isConfined: false,
+  allowFollowerRead: false,
+  scriptUser: () => undefined,
+};
 
 export interface Sent {
   readonly peer: number;
@@ -197,9 +201,7 @@ export class RouterHarness {
       return Buffer.from(writer.take());
     });
     const { requestId } = one.request;
-    this.forwarder.onReply(
-      encodeReplyMessage({ kind: 'done', requestId, replies, ...(at && { at }) }),
-    );
+    this.forwarder.onReply(encodeReplyMessage({ kind: 'done', requestId, replies, ...(at && { at }) }));
   }
 
   rejected(one: Sent, reason: RejectionReason, leader: Leadership = { nodeId: 0, term: 0 }): void {

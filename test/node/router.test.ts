@@ -275,7 +275,7 @@ test('a follower read goes to the local replica, and to the leader if it is reje
   assert.deepEqual(harness.sentCommands, ['2: r']);
 });
 
-test('a rejected follower read goes to the leader, even if a later read was already served', () => {
+test('a rejected follower read goes to the leader, and so does a later read that was already served', () => {
   const harness = new RouterHarness();
   harness.setLeader(2, 5);
   harness.localLeadership = { nodeId: 2, term: 5 };
@@ -284,9 +284,9 @@ test('a rejected follower read goes to the leader, even if a later read was alre
   harness.local[1]!.request.done({ kind: 'done', replies: [bulk('ok')] });
   // The follower found an expired key.
   harness.local[0]!.request.done({ kind: 'rejected', reason: 'notLeader' });
-  assert.deepEqual(harness.sentCommands, ['2: due']);
-  harness.done(harness.sent[0]!);
-  assert.deepEqual(harness.replies, ['r -> ok', 'due -> ok']);
+  assert.deepEqual(harness.sentCommands, ['2: due', '2: r']);
+  for (const one of harness.sent) harness.done(one);
+  assert.deepEqual(harness.replies, ['due -> ok', 'r -> ok']);
 });
 
 test('a follower read that is rejected late gets the full time to find a leader', async () => {

@@ -15,22 +15,22 @@ import type { Interval } from '../../slot/model/position.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
 import { Queue } from '../../util/queue.js';
 import type { ReadReplies } from './forwarder.js';
-import { REROUTE_PAUSE_MS, type RouteOutcome, type RouteRequest } from './route.js';
+import { NO_LEADER, REROUTE_PAUSE_MS, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
-import { sendDistTxn } from './send-dist-txn.js';
+import { type Patience, sendDistTxn } from './send-dist-txn.js';
 import type { SessionQueue } from './session-queue.js';
 import type { SessionWrites } from './session-writes.js';
-import { type PipelineClient, planUnit, slotRequestOf, type Unit } from './unit.js';
+import { type PipelineClient, planUnit, slotRequestOf, type Unit, withWatchConflict } from './unit.js';
 
 /** A batch takes no more units once their arguments have this size. */
 const BATCH_BYTES_TARGET = 1 << 20;
-const OVERTAKEN: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 
+type Rejection = Extract<RouteOutcome, { kind: 'rejected' }>;
 /** It must call `end` once. */
 type Task = (end: () => void) => void;
 
 export class Pipeline {
-  private waiting = new Queue<Unit | Task>();
+  private readonly waiting = new Queue<Unit | Task>();
   /** The number of units in flight to `groupId`, or 1 for a batch or a task. */
   private inFlight = 0;
   private groupId: number | undefined;
@@ -41,7 +41,10 @@ export class Pipeline {
   private executedSequence = 0;
   /** The units up to this one were waiting while another ran out of time. They do not wait that long again. */
   private impatientUpTo = 0;
-  private failedSlots: Map<number, RouteOutcome> | undefined;
+  /** The slots for whose leader one of those units has waited in vain. */
+  private leaderlessSlots: Set<number> | undefined;
+  /** A batch that completes only a prefix reduces this limit, so that the rest is not sent once for each unit. */
+  private batchUnitsMax = Number.POSITIVE_INFINITY;
   private isAdvancing = false;
 
   constructor(
@@ -77,9 +80,10 @@ export class Pipeline {
     const isOnlySlot = unit.groupId !== undefined && unit.commands[0]?.table.slots === 1;
     if (isIdle && isOnlySlot) return this.sendToSlot(unit);
     this.waiting.push(unit);
+    if (isIdle) this.batchUnitsMax = Number.POSITIVE_INFINITY;
     // The commands that have arrived together form one batch.
     if (isIdle) queueMicrotask(this.advance);
-    else if (this.groupId !== undefined) this.advance();
+    else if (this.inFlight > 0 && this.groupId !== undefined) this.advance();
   }
 
   /** Runs the task after everything earlier has completed, and before anything later. */
@@ -134,15 +138,20 @@ export class Pipeline {
     return unit;
   }
 
-  private hasFailedSlot({ groupId, sequence }: Unit): boolean {
-    return sequence <= this.impatientUpTo && groupId !== undefined && this.failedSlots?.has(groupId) === true;
+  private hasFailedSlot(unit: Unit, groupId = unit.groupId): boolean {
+    return (
+      unit.sequence <= this.impatientUpTo &&
+      groupId !== undefined &&
+      this.leaderlessSlots?.has(groupId) === true &&
+      this.router.leaders.get(groupId) === undefined
+    );
   }
 
   /** Sends the longest run of units that can go together. */
   private sendBatch(): void {
     const first = this.waiting.first as Unit;
     let [count, bytes, isOneSlot] = [1, sizeOf(first), first.groupId !== undefined];
-    while (isBatchable(first) && bytes < BATCH_BYTES_TARGET) {
+    while (isBatchable(first) && bytes < BATCH_BYTES_TARGET && count < this.batchUnitsMax) {
       const next = this.waiting.at(count);
       if (next === undefined || typeof next === 'function' || !isBatchable(next)) break;
       if (
@@ -170,9 +179,14 @@ export class Pipeline {
   }
 
   private async runTxn(units: readonly Unit[]): Promise<void> {
-    const isPatient = units.length === 1 && units[0]!.sequence > this.impatientUpTo;
-    const outcome = await sendDistTxn(this.slots, units, this.client, isPatient);
-    if (units.length === 1) return this.complete(units[0]!, outcome);
+    const first = units[0]!;
+    const patience: Patience = {
+      waitsForLayout: first.sequence > this.impatientUpTo,
+      waitsForLocks: first.sequence > this.impatientUpTo && units.length === 1,
+      waitsForLeader: (groupId) => !this.hasFailedSlot(first, groupId),
+    };
+    const { outcome, anchor, isPrefix } = await sendDistTxn(this.slots, units, this.client, patience);
+    if (units.length === 1) return this.complete(first, outcome, anchor);
     if (outcome.kind === 'unknown') {
       for (const unit of units)
         this.complete(unit, unit.kind === 'read' ? { kind: 'rejected', reason: 'timeout' } : outcome);
@@ -182,20 +196,23 @@ export class Pipeline {
     // In a mixed cluster, a batch succeeds or fails as a whole.
     const isComplete = replies.length === units.reduce((sum, { commands }) => sum + commands.length, 0);
     let [count, at] = [0, 0];
-    for (; (isComplete || outcome.isPrefix) && at < replies.length; count++) {
+    for (; (isComplete || isPrefix) && at < replies.length; count++) {
       const unit = units[count]!;
       this.complete(unit, { kind: 'done', replies: replies.slice(at, at + unit.commands.length) });
       at += unit.commands.length;
     }
     const isTransient =
       outcome.kind === 'rejected' && (outcome.reason === 'timeout' || outcome.reason === 'noLeader');
-    if (count === 0) for (const unit of isTransient ? units.slice(0, 1) : units) unit.isAlone = true;
+    if (count === 0) for (const unit of isTransient ? [first] : units) unit.isAlone = true;
+    // After a timeout, the first unit has yet to wait for its keys.
+    if (outcome.kind === 'rejected' && outcome.reason !== 'timeout') this.onRejected(first, outcome, anchor);
+    this.batchUnitsMax = 2 * (count < units.length ? Math.max(1, count) : this.batchUnitsMax);
     this.putBack(units.slice(count));
   }
 
   private sendToSlot(unit: Unit): void {
     const groupId = unit.groupId!;
-    if (this.hasFailedSlot(unit)) return unit.done(this.failedSlots!.get(groupId)!);
+    if (this.hasFailedSlot(unit)) return unit.done(NO_LEADER);
     this.inFlight++;
     this.groupId = groupId;
     const request = slotRequestOf(unit, this.client, (outcome) => this.onSlotOutcome(unit, outcome));
@@ -205,7 +222,7 @@ export class Pipeline {
 
   private onSlotOutcome(unit: Unit, outcome: RouteOutcome): void {
     if (this.mustReroute(unit, outcome)) this.moved.push(unit);
-    else this.complete(unit, outcome);
+    else this.complete(unit, withWatchConflict(unit, outcome));
     if (--this.inFlight > 0) return;
     if (this.moved.length > 0) this.rerouteMoved();
     else if (this.waiting.length > 0) this.advance();
@@ -220,8 +237,9 @@ export class Pipeline {
       unit.needsTxn ||= needsTxn && !this.client.isConfined;
       return unit.needsTxn;
     }
-    if (outcome.reason !== 'moved') return false;
+    if (outcome.reason !== 'moved' || unit.watched.length > 0) return false;
     const { env, settings, node } = this.router;
+    if (unit.sequence <= this.impatientUpTo && unit.layout === node.topology().layout) return false;
     unit.rerouteUntilMs ??= env.monotonicMs() + settings.noLeaderTimeoutMs;
     const hasTables = unit.commands.every(
       ({ table }) => node.topology().tableById(table.tableId) !== undefined,
@@ -234,34 +252,39 @@ export class Pipeline {
     const topology = this.router.node.topology();
     const isSameLayout = moved.some(({ layout, needsTxn }) => layout === topology.layout && !needsTxn);
     const inOrder = moved.filter(({ sequence }) => sequence > this.executedSequence);
+    const overtaken = moved.slice(0, moved.length - inOrder.length);
     for (const unit of inOrder) planUnit(unit, topology, this.client);
     this.putBack(inOrder);
     // If this node does not know the new layout yet, it must not send them again at once.
     this.startTask((end) => {
       this.moved = [];
-      for (const unit of moved) if (!inOrder.includes(unit)) unit.done(OVERTAKEN);
+      for (const unit of overtaken) unit.done(NO_LEADER);
       if (isSameLayout) this.router.env.after(REROUTE_PAUSE_MS, end);
       else queueMicrotask(end);
     });
   }
 
   private putBack(units: readonly Unit[]): void {
-    if (units.length > 0) this.waiting = new Queue([...units, ...this.waiting]);
+    for (const unit of units.toReversed()) this.waiting.unshift(unit);
   }
 
-  private complete(unit: Unit, outcome: RouteOutcome): void {
-    if (outcome.kind !== 'rejected') this.executedSequence = Math.max(this.executedSequence, unit.sequence);
-    else if (outcome.reason === 'noLeader' || outcome.reason === 'timeout') this.onUnavailable(unit, outcome);
+  /** `groupId` is the slot to which the unit was sent. */
+  private complete(unit: Unit, outcome: RouteOutcome, groupId = unit.groupId): void {
+    if (outcome.kind === 'rejected') this.onRejected(unit, outcome, groupId);
+    else this.executedSequence = Math.max(this.executedSequence, unit.sequence);
     unit.done(outcome);
   }
 
-  private onUnavailable({ sequence, groupId }: Unit, outcome: RouteOutcome): void {
-    if (sequence > this.impatientUpTo)
-      [this.impatientUpTo, this.failedSlots] = [this.lastSequence, undefined];
+  private onRejected({ sequence }: Unit, { reason }: Rejection, groupId: number | undefined): void {
+    if (reason !== 'noLeader' && reason !== 'timeout' && reason !== 'moved') return;
+    if (sequence > this.impatientUpTo) {
+      this.impatientUpTo = this.lastSequence;
+      this.leaderlessSlots = undefined;
+    }
     // A timeout may be due to one locked key.
-    if (groupId === undefined || outcome.kind !== 'rejected' || outcome.reason !== 'noLeader') return;
-    this.failedSlots ??= new Map();
-    this.failedSlots.set(groupId, outcome);
+    if (groupId === undefined || reason !== 'noLeader') return;
+    this.leaderlessSlots ??= new Set();
+    this.leaderlessSlots.add(groupId);
   }
 }
 

@@ -29,6 +29,7 @@ export type RouteOutcome =
   | { readonly kind: 'unknown'; readonly reason?: UncertainReason };
 
 export const MOVED: RouteOutcome = { kind: 'rejected', reason: 'moved' };
+export const NO_LEADER: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 /** The delay before a request is sent again, if this node's topology does not explain its rejection yet. */
 export const REROUTE_PAUSE_MS = 20;
 

@@ -9,28 +9,41 @@ import { pause } from '../../runtime/env.js';
 import { ONE_SLOT } from '../../slot/model/call-flags.js';
 import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import type { DistTxn, TableCommand } from './dist-txn.js';
-import { REROUTE_PAUSE_MS, type RouteOutcome } from './route.js';
+import { NO_LEADER, REROUTE_PAUSE_MS, type RouteOutcome } from './route.js';
 import type { Router } from './router.js';
 import { type SessionQueue, sendToSlot } from './session-queue.js';
-import type { PipelineClient, Unit, UnitCommand } from './unit.js';
+import { type PipelineClient, type Unit, type UnitCommand, withWatchConflict } from './unit.js';
 
-/**
- * A transaction that was rejected as `moved` or `timeout` has had no effect. The first is retried until the no-leader timeout,
- * and so is the second if `isPatient` is set. `isPrefix` says that the replies may end after any unit.
- */
+/** What a batch waits for, until the no-leader timeout. */
+export interface Patience {
+  /** Whether it is sent again after `moved`, even if this node knows no newer layout. */
+  readonly waitsForLayout: boolean;
+  /** Whether it is sent again after `timeout`, which means that it needs a locked key or an unavailable slot. */
+  readonly waitsForLocks: boolean;
+  waitsForLeader(groupId: number): boolean;
+}
+
+export interface DistTxnResult {
+  readonly outcome: RouteOutcome;
+  readonly anchor: number;
+  /** Whether the replies may end after any unit. */
+  readonly isPrefix: boolean;
+}
+
+/** A transaction that was rejected has had no effect, so it can be sent again. */
 export async function sendDistTxn(
   queue: SessionQueue,
   units: readonly Unit[],
   client: PipelineClient,
-  isPatient: boolean,
-): Promise<RouteOutcome & { readonly isPrefix?: boolean }> {
+  patience: Patience,
+): Promise<DistTxnResult> {
   const { env, settings, node } = queue.router;
   const deadlineMs = env.cachedMonotonicMs() + settings.noLeaderTimeoutMs;
   const commands = units.length === 1 ? units[0]!.commands : units.flatMap((unit) => unit.commands);
   const kind = units.some((unit) => unit.kind === 'write') ? 'write' : 'read';
   for (;;) {
-    const topology = node.topology();
-    const hasParts = topology.featureLevel >= PARTS_LEVEL;
+    const { layout, featureLevel } = node.topology();
+    const hasParts = featureLevel >= PARTS_LEVEL;
     if (!hasParts) queue.onUntrackedReads?.(commands.map(({ request }) => request));
     const distTxn: DistTxn = {
       kind: 'distTxn',
@@ -38,14 +51,18 @@ export async function sendDistTxn(
       commands: commands.map((command) => toTableCommand(command, client, hasParts)),
       ...(hasParts && units.length > 1 && { unitSizes: units.map((unit) => unit.commands.length) }),
     };
-    const outcome = await sendToSlot(queue, chooseAnchor(queue.router, commands, distTxn), kind, distTxn);
-    if (outcome.kind !== 'rejected') return distTxn.unitSizes ? { ...outcome, isPrefix: true } : outcome;
-    // A WATCH token is valid only in the slot that issued it, so keys that have moved count as modified.
-    if (outcome.reason === 'moved' && distTxn.watched.length > 0)
-      return { kind: 'rejected', reason: 'watchConflict' };
+    const anchor = chooseAnchor(queue.router, commands, distTxn);
+    const outcome = patience.waitsForLeader(anchor)
+      ? withWatchConflict(units[0]!, await sendToSlot(queue, anchor, kind, distTxn))
+      : NO_LEADER;
+    const result = { outcome, anchor, isPrefix: distTxn.unitSizes !== undefined };
+    if (outcome.kind !== 'rejected') return result;
     const hasTables = commands.every(({ table }) => node.topology().tableById(table.tableId) !== undefined);
-    const mayRetry = outcome.reason === 'moved' || (outcome.reason === 'timeout' && isPatient);
-    if (!mayRetry || !hasTables || env.monotonicMs() >= deadlineMs) return outcome;
+    const mayRetry =
+      outcome.reason === 'moved'
+        ? patience.waitsForLayout || node.topology().layout !== layout
+        : outcome.reason === 'timeout' && patience.waitsForLocks;
+    if (!mayRetry || !hasTables || env.monotonicMs() >= deadlineMs) return result;
     await pause(env, REROUTE_PAUSE_MS);
   }
 }

@@ -32,7 +32,7 @@ import type { ForwardOutcome, Leadership, ReadReplies } from './forwarder.js';
 import { isSameLeadership } from './leader-cache.js';
 import { startsWithReadsToLog } from './logged-reads.js';
 import { type Payload, withNoTouch } from './payload.js';
-import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
+import { MOVED, NO_LEADER, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
 import { SessionWrites } from './session-writes.js';
 import {
@@ -50,7 +50,6 @@ import { trackingSessionName } from './wire.js';
 const SLOT_QUEUES_MAX = 256;
 /** How often a slot queue without a leader checks whether its group still exists. */
 const GROUP_EXISTS_CHECK_MS = 200;
-const NO_LEADER: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 
 export class SessionQueue {
   readonly writes: SessionWrites;

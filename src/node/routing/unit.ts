@@ -89,6 +89,12 @@ function groupOfCommand(
   return plan.kind === 'one' ? table.groups[plan.slot]!.groupId : undefined;
 }
 
+/** A WATCH token is valid only in the slot that issued it, so keys that have moved count as modified. */
+export function withWatchConflict({ watched }: Unit, outcome: RouteOutcome): RouteOutcome {
+  const hasMoved = watched.length > 0 && outcome.kind === 'rejected' && outcome.reason === 'moved';
+  return hasMoved ? { kind: 'rejected', reason: 'watchConflict' } : outcome;
+}
+
 /** Returns the request with which a unit is sent to its only slot. */
 export function slotRequestOf(unit: Unit, client: PipelineClient, done: RouteRequest['done']): RouteRequest {
   const { commands, kind, isAtomic, watched } = unit;
