@@ -11,28 +11,32 @@ import { join } from 'node:path';
 import { ReplayedSlot } from '../../src/backup/restore/replayed-slot.js';
 import { createDisk, Workspace } from '../../src/backup/restore/workspace.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
-import { CommandExecutor } from '../../src/node/txn/command-executor.js';
-import { DistTxnTables } from '../../src/node/txn/dist-txn-tables.js';
-import { WholeSlotReader } from '../../src/node/txn/whole-slot-reader.js';
-import { array, bulk, NULL, type Reply } from '../../src/resp/reply.js';
+import { Execution } from '../../src/node/txn/execution.js';
+import { FetchBudget } from '../../src/node/txn/fetched-rows.js';
+import type { Participants } from '../../src/node/txn/participant.js';
+import { collectKeys, noKeys } from '../../src/node/txn/pending-txn.js';
+import { RemoteParticipant } from '../../src/node/txn/remote-participant.js';
+import type { TableTxn } from '../../src/node/txn/table-txn.js';
+import { array, bulk, integer, NULL, type Reply } from '../../src/resp/reply.js';
 import { type Env, silentLog, yieldToEventLoop } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
-import { keyInState } from '../../src/slot/model/key-encoding.js';
+import type { InternalCommand } from '../../src/slot/model/internal-commands.js';
+import { keyInState, rowName } from '../../src/slot/model/key-encoding.js';
 import { encodeEntry } from '../../src/slot/model/log-entry.js';
 import { encodeRows } from '../../src/slot/state/buffer/layer.js';
 import { Loader } from '../../src/slot/state/pool/loader.js';
 import type { PageId } from '../../src/slot/state/pool/page-pool.js';
 import { emptyPoolStats } from '../../src/slot/state/pool/pool-stats.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
-import { ScanCursors } from '../../src/slot/state/scan/cursors.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { BaseView } from '../../src/slot/state/view.js';
 import type { Commands } from './cold-cases.js';
 
-const NOW_MS = 1_700_000_000_000;
+export const NOW_MS = 1_700_000_000_000;
 const ALL_KEYS = { from: 0, to: 16_384 };
 const TOPOLOGY = new TopologyView({
   clusterId: 'cold',
@@ -123,6 +127,10 @@ export class ColdSlot {
       this.argumentsProcessed += argv.length;
       return stateMachine.apply(txn, argv, context);
     },
+    applySuspendable: (txn, argv, context, suspension) => {
+      this.argumentsProcessed += argv.length;
+      return stateMachine.applySuspendable!(txn, argv, context, suspension);
+    },
   };
 
   constructor(
@@ -159,39 +167,62 @@ export class ColdSlot {
     return hash.digest('hex');
   }
 
-  /** Runs the commands as the coordinator of a cross-slot transaction does. */
+  /** Runs the commands as a transaction on another node does, which fetches the stored rows. Nothing is applied. */
   async coordinate(commands: Commands): Promise<readonly Reply[]> {
-    const { env, state } = this;
-    const tables = new DistTxnTables('txn', TOPOLOGY, {
-      cursorsOf: () => new ScanCursors(0),
-      isLocked: () => true,
-      readRows: async (_groupId, _txnId, names) => {
-        this.shared.stats.pagesLoaded += names.length;
-        const rows = await this.disks.engine.getMany(names.map((name) => keyInState(state.stateId, name)));
-        return array(rows.map((row) => (row === undefined ? NULL : bulk(row))));
-      },
-    });
-    // Commands that read whole slots are not measured here.
-    const wholeSlots = new WholeSlotReader(undefined, () =>
-      Promise.reject(new Error('a whole slot was read')),
+    return (await this.runTxn(commands)).replies;
+  }
+
+  /** Like `coordinate`, but also returns the buffered changes. */
+  async runTxn(commands: Commands): Promise<{ readonly replies: Reply[]; readonly txn: TableTxn }> {
+    const { env, machine: stateMachine } = this;
+    const participant = new RemoteParticipant(
+      'txn',
+      async (_kind, command) => ({ kind: 'done', replies: [await this.fetch(command)] }),
+      false,
+      new FetchBudget(Number.POSITIVE_INFINITY),
     );
-    wholeSlots.load = async () => false;
-    const executor = new CommandExecutor(tables, wholeSlots, {
-      accessHistories: { of: () => undefined },
+    const participants: Participants = {
+      logsEffects: true,
+      stampMs: 0,
+      find: () => participant,
+      join: async () => {},
+      require: async () => {},
+      check: () => {},
+      confirm: () => undefined,
+      commit: () => assert.fail('nothing is committed'),
+      release: () => {},
+    };
+    const empty = new SlotState(this.disks.engine, () => 0, 0, { keys: 1 }, {});
+    const deps = {
       env,
-      stateMachine: this.machine,
-      coordinator: 1,
-      nowMs: NOW_MS,
-      seed: 1,
-      featureLevel: FEATURE_LEVEL,
+      topology: TOPOLOGY,
+      stateMachine,
       keyspaceEventsEnabled: false,
-      readInternal: (name) => state.internal.get(name),
-    });
-    const result = await executor.run(
-      withoutMulti(commands).map((argv) => ({ tableId: 1, argv })),
-      new Map(),
-    );
-    return 'replies' in result ? result.replies : [result];
+      stateOf: () => empty,
+    };
+    const execution = new Execution(deps, participants, NOW_MS, false);
+    const { shared, announceStall } = this;
+    const anchor = { descriptor: { groupId: 1 }, env, shared, announceStall } as NodeSlot;
+    const source = { anchor, session: 'cold', trackingNodeId: undefined, readBytesMax: 2 ** 30 };
+    const unit = withoutMulti(commands).map((argv) => ({ tableId: 1, argv }));
+    const declared = new Map([[1, noKeys()]]);
+    collectKeys(declared, unit, TOPOLOGY, stateMachine);
+    await participant.confirm();
+    await participant.preload(declared.get(1)!);
+    const replies: Reply[] = [];
+    await execution.run(unit, source, replies);
+    return { replies, txn: execution.txns.get(1)! };
+  }
+
+  private async fetch(command: InternalCommand): Promise<Reply> {
+    // Commands that read whole slots are not measured here, and find no keys.
+    if (command.kind === 'fetchNames') return array([NULL]);
+    assert.equal(command.kind, 'fetch');
+    const names = [...command.heads, ...command.keys].map((key) => rowName(key, false)).concat(command.pages);
+    this.shared.stats.pagesLoaded += names.length;
+    const rows = await this.disks.engine.getMany(names.map((name) => keyInState(this.state.stateId, name)));
+    const header = [NOW_MS, this.state.keys, 0].map((number) => integer(number));
+    return array([...header, ...rows.map((row) => (row === undefined ? NULL : bulk(row)))]);
   }
 }
 

@@ -1,9 +1,7 @@
 /** Tests transactions that have many keys, or that scan the keys that they write. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LockSet } from '../../src/node/txn/lock-set.js';
-import { RemoteRowsEngine } from '../../src/node/txn/remote-rows-engine.js';
-import { WholeSlotReader } from '../../src/node/txn/whole-slot-reader.js';
+import { RemoteParticipant, ROWS_PER_FETCH_MAX } from '../../src/node/txn/remote-participant.js';
 import { every } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { type Pipeline, withPipeline } from '../search/client.js';
@@ -11,7 +9,6 @@ import { FAULT_FREE_SCENARIO } from './crash-script.js';
 import { withScriptedFailover } from './scripted-failover.js';
 
 const VALUE_BYTES = 600;
-const BYTES_PER_KEY_MAX = 3 * 65_536;
 const SLOW_NETWORK = { ...FAULT_FREE_SCENARIO.network, delayUsMin: 5000, delayUsMax: 5000 };
 const KEYS = Array.from({ length: 1500 }, (_, at) => `key${at}`);
 
@@ -81,44 +78,36 @@ test('a transaction may exceed the limit while others hold little memory', () =>
     assert.deepEqual(await exec(send, [`EXISTS ${keys.join(' ')}`, 'INCR n']), [keys.length, 1]);
   }));
 
-for (const [valueBytes, batches] of [
-  [10, [8, 16, 32, 4]],
-  [20_000, [8, 8, 8, 8, 8, 8, 8, 4]],
-] as const)
-  test(`without a share of the quota, values of ${valueBytes} bytes are fetched ${batches} at a time`, ({
-    mock,
-  }) =>
-    withPipeline(2, async (send, sim) => {
-      const account = sim.machines[0]!.proc!.memory.transactionValues;
-      const keys = KEYS.slice(0, 60);
-      await send(...keys.map((key) => `SET ${key} ${'x'.repeat(valueBytes)}`));
-      account.limitBytes = 100_000;
-      const reads = mock.method(RemoteRowsEngine.prototype, 'getMany');
-      assert.deepEqual(await exec(send, [`DEL ${keys.join(' ')}`]), [keys.length]);
-      assert.deepEqual(
-        reads.mock.calls.slice(0, batches.length).map((call) => call.arguments[0].length),
-        batches,
-      );
-      assert.ok(account.peakBytes > 3 * keys.length * valueBytes);
-    }));
-
-test('transactions that wait for a slot do not delay small ones, even if they hold all the memory', ({
-  mock,
-}) =>
+test('the values of another node are fetched in batches of a limited size', ({ mock }) =>
   withScriptedFailover({ slots: 2 }, async (cluster) => {
     await cluster.lead(1);
-    const account = cluster.sim.machines[0]!.proc!.memory.transactionValues;
-    account.limitBytes = 40 * BYTES_PER_KEY_MAX;
-    account.add(account.limitBytes);
-    const [client, keys] = [cluster.connect(), KEYS.slice(100, 170)];
-    await client.run(...keys.map((key) => `SET ${key} 1`));
-    const transaction = (names: readonly string[]) => ['MULTI', `DEL ${names.join(' ')}`, 'EXEC'];
-    const stalled = mock.method(LockSet.prototype, 'acquireAll', () => new Promise(() => {}));
-    for (let at = 0; at < 100; at += 20) cluster.connect().send(...transaction(KEYS.slice(at, at + 20)));
+    cluster.leaders[0]!.transferLeadershipTo(cluster.nodeId(2));
+    await cluster.pass(100);
+    await cluster.settle();
+    const client = cluster.connect();
+    await client.run(`MSET ${KEYS.map((key) => `${key} ${key}`).join(' ')}`);
+    const fetches = mock.method(RemoteParticipant.prototype, 'onFetched').mock;
+    assert.deepEqual(await client.run(`MGET ${KEYS.join(' ')}`), [KEYS]);
+    const sizes = fetches.calls.map(({ arguments: [, { keys, heads }] }) => keys.length + heads.length);
+    assert.equal(Math.max(...sizes), ROWS_PER_FETCH_MAX);
+  }));
+
+test('transactions that wait for a slot do not keep those of other slots from committing', ({ mock }) =>
+  withScriptedFailover({ slots: 4 }, async (cluster) => {
+    await cluster.lead(1);
+    const client = cluster.connect();
+    await client.run('MSET a 0 b 0 c 0');
+    const stalled = cluster.leaders.find(({ state }) => state.find('a'))!;
+    const { grants } = stalled.admission.lockQueue;
+    const requests = mock.method(grants, 'request', () => {}).mock;
+    const waiting = [1, 2, 3, 4, 5].map(() => cluster.connect());
+    for (const { send } of waiting) send('MULTI', 'INCR b', 'INCR a', 'EXEC');
     await cluster.pass(20);
-    assert.equal(stalled.mock.callCount(), 5);
-    stalled.mock.restore();
-    assert.deepEqual((await client.run(...transaction(keys))).at(-1), [keys.length]);
+    assert.ok(requests.callCount() > 0);
+    assert.deepEqual((await client.run('MULTI', 'INCR b', 'INCR c', 'EXEC')).at(-1), [1, 1]);
+    requests.restore();
+    for (const { replies } of waiting) await replies();
+    assert.deepEqual(await client.run('MGET a b'), [['5', '6']]);
   }));
 
 test('a transaction aborts if it reads what was written after its watched key had expired', () =>
@@ -131,7 +120,7 @@ test('a transaction aborts if it reads what was written after its watched key ha
     const links = 10;
     await watcher.run(...Array.from({ length: links }, (_, at) => `SET {b}${at} {b}${at + 1}`));
     await watcher.run('SET a lease PX 100', 'WATCH a');
-    // Each key of the chain costs another attempt.
+    // Each key of the chain costs another round trip.
     const lastValue = `${"redis.call('get',".repeat(links + 1)}'{b}0'${')'.repeat(links + 1)}`;
     watcher.send('MULTI', `EVAL return(redis.call('set',KEYS[1],${lastValue})) 1 {a}out`, 'EXEC');
     while ((await other.run('GET a'))[0] !== null) await cluster.pass(1);
@@ -202,14 +191,13 @@ test('a large watching transaction that counts keys commits beside other writers
     },
   ));
 
-test('a transaction that counts keys leaves no write hold behind, even in a slot where it has no lock', (t) =>
+test('a transaction that counts keys leaves no grant behind, even in a slot that it has not changed', () =>
   withScriptedFailover({ slots: 2, network: SLOW_NETWORK }, async (cluster) => {
     await cluster.lead(1);
     const { scheduler, machines } = cluster.sim;
     const client = cluster.connect();
     const writers = [1, 2, 3, 4].map((id) => ({ ...cluster.connect(), id }));
     await client.run('MSET {a}1 0 {a}2 0 {a}3 0 {a}4 0 {b}1 0 {b}2 0 {b}3 0 {b}4 0');
-    const loads = t.mock.method(WholeSlotReader.prototype, 'load');
     const writes = every(machines[0]!.proc!, 10, () => {
       const writer = writers.shift()!;
       writer.send('MULTI', `INCR {a}${writer.id}`, `INCR {b}${writer.id}`, 'EXEC');
@@ -218,7 +206,6 @@ test('a transaction that counts keys leaves no write hold behind, even in a slot
     await cluster.pass(50);
     assert.deepEqual((await client.run('MULTI', 'DBSIZE', 'SET {b}key 1', 'EXEC')).at(-1), [8, 'OK']);
     writes.cancel();
-    assert.ok(loads.mock.callCount() > 2, 'the third attempt holds writes');
     const startedMs = scheduler.nowMs;
     await client.run('SET {a}other 1');
     assert.ok(scheduler.nowMs - startedMs < 40, 'the write takes a few simulated round trips');
