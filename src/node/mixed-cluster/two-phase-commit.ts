@@ -12,6 +12,7 @@ import type { Participants } from '../txn/participant.js';
 import type { PendingTxn } from '../txn/pending-txn.js';
 import type { TxnNode } from '../txn/txn-node.js';
 import { CommitResolver } from './commit-resolver.js';
+import { LockedSlots } from './locked-slots.js';
 import { OrphanLocks, SWEEP_INTERVAL_MS } from './orphan-locks.js';
 import { isGroupOfTxnGone } from './txn-id.js';
 
@@ -21,6 +22,8 @@ const MAY_STILL_COMMIT = integer(1);
 export class TwoPhaseCommit {
   /** The ids of the transactions that may still commit in the term in which this node leads their coordinator slot. */
   private readonly inProgress = new Set<string>();
+  /** The latest attempt of each request that has been the first of a batch. */
+  private readonly attempts = new WeakMap<PendingTxn, LockedSlots>();
   private readonly resolver: CommitResolver;
   private readonly orphans: OrphanLocks;
   private timer: Timer | undefined;
@@ -56,8 +59,17 @@ export class TwoPhaseCommit {
     this.resolver.close();
   }
 
-  begin(_topology: TopologyView, _first: PendingTxn): Participants {
-    throw new Error('two-phase commit has no coordinator');
+  /** Starts an attempt for a batch whose requests all have the anchor of `first`. */
+  begin(topology: TopologyView, first: PendingTxn): Participants {
+    const { node, resolver, inProgress } = this;
+    const attempt = new LockedSlots(
+      { node, resolver, inProgress },
+      topology,
+      first,
+      this.attempts.get(first),
+    );
+    this.attempts.set(first, attempt);
+    return attempt;
   }
 
   /** Memory is checked before the log, so a transaction that commits in between is not missed. */

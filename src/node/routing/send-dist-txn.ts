@@ -28,6 +28,8 @@ export async function sendDistTxn(
   const deadlineMs = env.cachedMonotonicMs() + settings.noLeaderTimeoutMs;
   const commands = units.length === 1 ? units[0]!.commands : units.flatMap((unit) => unit.commands);
   const kind = units.some((unit) => unit.kind === 'write') ? 'write' : 'read';
+  // `unitSizes` also tells the anchor's node that it must track the keys.
+  const isTracking = queue.onUntrackedReads !== undefined;
   for (;;) {
     const topology = node.topology();
     const hasParts = topology.featureLevel >= PARTS_LEVEL;
@@ -36,7 +38,8 @@ export async function sendDistTxn(
       kind: 'distTxn',
       watched: units[0]!.watched,
       commands: commands.map((command) => toTableCommand(command, client, hasParts)),
-      ...(hasParts && units.length > 1 && { unitSizes: units.map((unit) => unit.commands.length) }),
+      ...(hasParts &&
+        (units.length > 1 || isTracking) && { unitSizes: units.map((unit) => unit.commands.length) }),
     };
     const outcome = await sendToSlot(queue, chooseAnchor(queue.router, commands, distTxn), kind, distTxn);
     if (outcome.kind !== 'rejected') return distTxn.unitSizes ? { ...outcome, isPrefix: true } : outcome;

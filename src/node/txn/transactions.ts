@@ -118,6 +118,9 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     const isLeader = anchor?.isLeader === true && (expectedTerm === 0 || expectedTerm === anchor.raft.term);
     if (!isLeader || !knowsTables(topology, { units }))
       return request.done({ kind: 'rejected', reason: 'notLeader' });
+    // The sender has learned of the new level first, and relies on this node to track the keys, which two-phase commit cannot.
+    if (distTxn.unitSizes && request.trackingNodeId !== undefined && topology.featureLevel < PARTS_LEVEL)
+      return request.done({ kind: 'rejected', reason: 'timeout' });
     if (this.pendingCount >= anchor.settings.outstandingRequestsMax)
       return request.done({ kind: 'rejected', reason: 'busy' });
     this.pendingCount++;
@@ -180,7 +183,10 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
       this.replicas.diskPressure,
     );
     if (typeof checked === 'string') return refuse(txn, checked);
-    this.queues.getOrInsertComputed(txn.anchor.descriptor.tableId, () => new TxnQueue(this)).add(checked);
+    const { tableId, groupId } = txn.anchor.descriptor;
+    // In a mixed cluster, a batch has one anchor, so each anchor has its own queue.
+    const queueId = this.topology().featureLevel < PARTS_LEVEL ? -groupId : tableId;
+    this.queues.getOrInsertComputed(queueId, () => new TxnQueue(this)).add(checked);
   }
 
   // The dependencies of the queues.

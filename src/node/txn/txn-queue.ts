@@ -5,6 +5,7 @@
  *
  * Until its batch commits, a transaction has had no effect, and can be rejected or run again.
  */
+import { PARTS_LEVEL } from '../../cluster/features.js';
 import type { Reply } from '../../resp/reply.js';
 import { isLoopBudgetSpent, pause } from '../../runtime/env.js';
 import { STAGE } from '../../runtime/loop-stages.js';
@@ -114,7 +115,7 @@ export class TxnQueue {
   /** Resolves when the batch has given up its grants. `contested` is a slot to wait for before any other is requested. */
   private async runBatch(startedAtMs: number, contested: number | undefined): Promise<void> {
     const deps = this.deps.executionDeps();
-    const batch = new Batch();
+    const batch = new Batch(deps.topology.featureLevel < PARTS_LEVEL);
     let wanted = this.take(batch, deps);
     if (batch.txns.length === 0) return;
     const slots = this.deps.begin(deps.topology, batch.txns, startedAtMs);
@@ -124,7 +125,7 @@ export class TxnQueue {
         await slots.join(new Map([[contested, NO_KEYS]]));
       await slots.join(wanted, batch.countsKeys);
       // The wait was for the previous commit, so more requests have arrived.
-      wanted = this.take(batch, deps);
+      wanted = batch.hasOneAnchor ? new Map() : this.take(batch, deps);
       if (wanted.size > 0) await slots.join(wanted, batch.countsKeys);
       const execution = new Execution(
         deps,
@@ -296,9 +297,13 @@ class Batch {
   private commands = 0;
   private bytes = 0;
 
+  /** Two-phase commit has a single coordinator, and can wait only for the keys that it locks first (`node/mixed-cluster/`). */
+  constructor(readonly hasOneAnchor: boolean) {}
+
   accepts(txn: PendingTxn): boolean {
     const [first] = this.txns;
     if (first === undefined) return true;
+    if (this.hasOneAnchor && txn.anchor !== first.anchor) return false;
     const isFull = this.commands >= BATCH_COMMANDS_TARGET || this.bytes >= BATCH_BYTES_TARGET;
     // The id of an attempt names its tables.
     return !isFull && !first.runsAlone && !txn.runsAlone && first.tables === txn.tables;
