@@ -1,9 +1,11 @@
 /**
- * The load of the rolling upgrade test. Its commands depend on the runtime or on a library for what they
- * store, so replicas would diverge if two versions computed different results.
+ * The load of the rolling upgrade test. Some commands span slots, so that both versions take part in one transaction.
+ * The others depend on the runtime or on a library for what they store, so replicas would diverge if two versions
+ * computed different results.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { sumOf } from '../../src/util/lists.js';
 import { type PlainValue, plainValue, type RespClient } from '../../testkit/resp-client.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
 import { eventually } from '../../testkit/wait.js';
@@ -13,6 +15,8 @@ type Command = readonly string[];
 /** A write, and a read whose reply shows that the write has taken effect. */
 interface Operation {
   readonly write: Command;
+  /** Pipelined before `write`. */
+  readonly before?: readonly Command[];
   readonly read: Command;
   /** `count` is the number of writes of this kind and hash tag that have been acknowledged. */
   check(found: PlainValue, written: { readonly reply: PlainValue; readonly count: number }): void;
@@ -40,12 +44,21 @@ const SCRIPT = `
   redis.call('HSET', KEYS[2], id, text .. redis.sha1hex(cmsgpack.pack(id / 3)))
   return redis.call('HGET', KEYS[2], id)`;
 
+/** Moves a unit between two keys that it does not declare, and records that in a third. */
+const UNDECLARED_SCRIPT = `
+  redis.call('DECR', 'balance:' .. ARGV[1])
+  redis.call('INCR', 'balance:' .. ARGV[2])
+  return redis.call('HINCRBY', 'transfers:' .. ARGV[1], ARGV[3], 1)`;
+
 const words = (text: string): Command => text.split(' ');
 const tagOf = (id: number): string => TAGS[id % TAGS.length]!;
 /** The indexes leave out every fifth document. */
 const isIndexed = (id: number): boolean => id % 5 !== 0;
 /** Returns a FLOAT16 vector with two dimensions whose bytes are ASCII. */
 const vectorOf = (id: number): string => String.fromCharCode(id % 128, 0x3c, (id >> 7) % 128, 0x40);
+
+/** Returns one key for each slot. */
+const spread = (name: string): Command => TAGS.map((tag) => `${name}:${tag}`);
 
 const equalsReply: Operation['check'] = (found, { reply }) => assert.deepEqual(found, reply);
 const equals =
@@ -80,6 +93,39 @@ function documentOf(id: number) {
 const OPERATIONS: Readonly<Record<string, (id: number, tag: string) => Operation>> = {
   script: (id, tag) => script(id, tag, `results:${tag}`),
   'cross-slot script': (id, tag) => script(id, tagOf(id + 1), `crossed:${tag}`),
+  'script with undeclared keys': (id, tag) => ({
+    write: ['EVAL', UNDECLARED_SCRIPT, '0', tag, tagOf(id + 2), `${id}`],
+    read: words(`HGET transfers:${tag} ${id}`),
+    check: equals('1'),
+  }),
+  'cross-slot MULTI': (id, tag) => ({
+    before: [
+      ['MULTI'],
+      words(`DECRBY balance:${tag} ${id}`),
+      words(`INCRBY balance:${tagOf(id + 1)} ${id}`),
+      ...spread(`multi${id}`).map((key) => ['INCR', key]),
+    ],
+    write: ['EXEC'],
+    read: ['MGET', ...spread(`multi${id}`)],
+    check: equals(TAGS.map(() => '1')),
+  }),
+  'cross-slot MSET': (id) => ({
+    write: ['MSET', ...[...spread(`mset${id}`), ...spread('contended')].flatMap((key) => [key, `${id}`])],
+    read: ['MGET', ...spread(`mset${id}`)],
+    check: equals(TAGS.map(() => `${id}`)),
+  }),
+  'cross-slot pipeline': (id, tag) => ({
+    before: spread(`piped${id}`).map((key) => ['INCR', key]),
+    write: words(`INCR piped${id}:${tag}`),
+    read: ['MGET', ...spread(`piped${id}`)],
+    check: equals(TAGS.map((other) => (other === tag ? '2' : '1'))),
+  }),
+  'cross-slot KEYS': (id, tag) => ({
+    before: [['MULTI'], ['KEYS', `multi${id}:*`], words(`SET listed${id}:${tag} 1`)],
+    write: ['EXEC'],
+    read: words(`EXISTS listed${id}:${tag}`),
+    check: (found, { reply }) => assert.deepEqual([found, (reply as string[][])[0]!.toSorted()], [1, spread(`multi${id}`).toSorted()]),
+  }),
   json: (id, tag) => ({
     write: ['JSON.SET', `json:${tag}`, `$.n${id}`, JSON.stringify({ root: Math.sqrt(id), text: `ü${id}` })],
     read: words(`JSON.GET json:${tag} $.n${id}.text`),
@@ -173,6 +219,14 @@ export async function createKeysAndIndexes(client: RespClient): Promise<void> {
   for (const command of commands) await client.query(...command);
 }
 
+/** Also covers the transactions whose outcome is unknown. Only MULTI is atomic across slots in the previous release. */
+async function assertNothingTorn(client: RespClient): Promise<void> {
+  const commands = [['MULTI'], ['MGET', ...spread('balance')], ['EXEC']];
+  const replies = await Promise.all(commands.map((command) => client.query(...command)));
+  const [balances] = replies.at(-1) as string[][];
+  assert.equal(sumOf(balances!, Number), 0, `the balances are ${balances}`);
+}
+
 /** Performs all operations in rounds, through every node, and records the acknowledged ones. */
 export class UpgradeLoad {
   readonly acknowledged: {
@@ -213,6 +267,7 @@ export class UpgradeLoad {
   /** Reads back the acknowledged writes from position `from` on. The load may still be running. */
   async assertNothingLost(client: RespClient, from = 0): Promise<void> {
     assert.deepEqual(this.rejected, []);
+    await assertNothingTorn(client);
     const groups = Map.groupBy(this.acknowledged, ({ group }) => group);
     for (const { operation, group, reply } of this.acknowledged.slice(from)) {
       const found = await client.query(...operation.read);
@@ -241,7 +296,9 @@ export class UpgradeLoad {
   private async performRound(client: RespClient, id: number): Promise<boolean> {
     for (const [kind, create] of Object.entries(OPERATIONS)) {
       const operation = create(id, tagOf(id));
-      const outcome = await client.call(...operation.write);
+      const commands = [...(operation.before ?? []), operation.write];
+      const outcomes = await Promise.all(commands.map((command) => client.call(...command)));
+      const outcome = outcomes.find(({ kind }) => kind !== 'ok') ?? outcomes.at(-1)!;
       if (outcome.kind !== 'ok') {
         if (/^(ERR|WRONGTYPE)/.test(outcome.error)) this.rejected.push(`${kind}: ${outcome.error}`);
         this.interrupted++;

@@ -1,16 +1,18 @@
 /**
  * Upgrades the previous release one node at a time, under load. The first test also changes the version of
- * Node.js. The second runs the placement manager (PM) as a separate process.
+ * Node.js. The second runs the placement manager (PM) as a separate process. The third kills all nodes first.
  */
 import assert from 'node:assert/strict';
 import { readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, type TestContext, test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import { sumOf } from '../../src/util/lists.js';
 import { TALUS, withAdmin } from '../../testkit/admin.js';
 import { findCondaProgram } from '../../testkit/conda.js';
 import { leadersBySlot } from '../../testkit/leaders.js';
 import { buildReleased, NO_RELEASES, PREVIOUS_RELEASE } from '../../testkit/released-build.js';
+import type { RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { eventually, retry } from '../../testkit/wait.js';
 import {
@@ -19,6 +21,7 @@ import {
   featureLevelOf,
   replace,
   startUnderLoad,
+  startUpgraded,
 } from './rolling-upgrade.js';
 import { createKeysAndIndexes, TAGS, UpgradeLoad } from './upgrade-load.js';
 
@@ -99,7 +102,7 @@ async function upgradeNodes(
   assert.equal(runs.rolledBackIn, undefined, 'a downgrade is not mistaken for a rollback of the disk');
 }
 
-test('the replicas stay equal while the nodes are upgraded under scripts, JSON, geo, sketches and search', async (context) => {
+test('the replicas stay equal while the nodes are upgraded under transactions, scripts, JSON, geo, sketches and search', async (context) => {
   if (released === undefined) return context.skip(NO_RELEASES);
   if ('reasonMissing' in oldNode) return context.skip(oldNode.reasonMissing);
   const cluster = await TalusCluster.start({
@@ -133,4 +136,41 @@ test('a cluster with a separate PM process is upgraded node by node', async (con
   await replace(cluster, 'pm-1', TALUS);
   await upgradeNodes(cluster);
   await assertNothingLost(writers, await cluster.connect());
+});
+
+test('the transactions that were open when the previous release was killed are finished', async (context) => {
+  if (released === undefined) return context.skip(NO_RELEASES);
+  const cluster = await TalusCluster.start({ program: released.program, args: ['--slots', `${SLOTS}`, '--manager'] });
+  context.after(() => cluster.stop());
+  const keysOf = (writer: number): string[] => TAGS.map((tag) => `count${writer}:${tag}`);
+  const increment = (client: RespClient, writer: number): Promise<unknown[]> => {
+    const commands = [['MULTI'], ...keysOf(writer).map((key) => ['INCR', key]), ['EXEC']];
+    return Promise.all(commands.map((command) => client.query(...command)));
+  };
+  // The writers never pause, so the kill finds their transactions in all phases.
+  const acknowledged = Array.from({ length: 24 }, () => 0);
+  const writers = Promise.allSettled(
+    acknowledged.map(async (_, writer) => {
+      const client = await cluster.connect(1 + (writer % cluster.nodes));
+      try {
+        for (; ; acknowledged[writer]!++) await increment(client, writer);
+      } finally {
+        client.close();
+      }
+    }),
+  );
+  await eventually('enough transactions', () => sumOf(acknowledged, Number) > 200);
+  const names = cluster.numbers.map((node) => `node-${node}`);
+  await Promise.all(names.map((name) => cluster.kill(name, 'SIGKILL')));
+  await writers;
+  await startUpgraded(cluster, names);
+  await eventually('the level rises', async () => (await featureLevelOf(cluster)) === FEATURE_LEVEL);
+  const client = await cluster.connect();
+  context.after(() => client.close());
+  for (const [writer, count] of acknowledged.entries()) {
+    const found = await retry(async () => ((await client.query('MGET', ...keysOf(writer))) as string[]).map(Number));
+    assert.ok(found[0] === count || found[0] === count + 1, `${found} after ${count} transactions`);
+    assert.deepEqual((await increment(client, writer)).at(-1), TAGS.map(() => found[0]! + 1));
+  }
+  await assertReplicasEqual(cluster);
 });

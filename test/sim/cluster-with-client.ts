@@ -12,11 +12,12 @@ export type Execute = (commands: readonly (readonly string[])[]) => Promise<read
 const REPLY_MS_MAX = 10_000;
 
 export async function withSimCluster(
-  scenario: Partial<Scenario>,
+  { featureLevel, ...scenario }: Partial<Scenario> & { readonly featureLevel?: number },
   body: (sim: SimCluster, execute: Execute) => Promise<void>,
 ): Promise<void> {
   await runSimulation({ seed: 1, scenario: { ...FAULT_FREE_SCENARIO, ...scenario } }, async (sim) => {
     const replies: Reply[] = [];
+    if (featureLevel !== undefined) sim.placement.nodeFeatureLevel = featureLevel;
     await sim.start();
     const client = sim.connect(1, { reply: (reply) => void replies.push(reply), closed: () => {} })!;
     await body(sim, async (commands) => {

@@ -8,6 +8,7 @@
  * - `--members`: many membership changes.
  * - `--routing`: many splits, merges and misrouted requests.
  * - `--strict`: mostly the `strict` workload, with more splits, merges and moves.
+ * - `--mixed`: the previous feature level, which rises during the run if the seed is even.
  * - `--growth`: automatic splits and merges under changing load.
  * - `--failover`: leader failures that clients must not notice.
  * - `--everything`: all features at once, compared with a model.
@@ -58,6 +59,7 @@ const OPTIONS = {
   members: { type: 'boolean' },
   routing: { type: 'boolean' },
   strict: { type: 'boolean' },
+  mixed: { type: 'boolean' },
   growth: { type: 'boolean' },
   failover: { type: 'boolean' },
   everything: { type: 'boolean' },
@@ -87,6 +89,7 @@ function parseOptions(argv: readonly string[]): Options & { readonly single: boo
     ...(values.members && { changesMembers: true }),
     ...(values.routing && { misroutes: true }),
     ...(values.strict && { isStrict: true }),
+    ...(values.mixed && { isMixed: true }),
     ...(values.growth && { isGrowing: true }),
     ...(values.failover && { failsOver: true }),
     ...(values.everything && { testsEverything: true }),
@@ -122,6 +125,7 @@ export function replayCommand(seed: number, options: RunOptions): string {
   if (options.changesMembers) args.push('--members');
   if (options.misroutes) args.push('--routing');
   if (options.isStrict) args.push('--strict');
+  if (options.isMixed) args.push('--mixed');
   if (options.isGrowing) args.push('--growth');
   if (options.failsOver) args.push('--failover');
   if (options.testsEverything) args.push('--everything');
@@ -184,6 +188,7 @@ async function runSeeds(options: Options): Promise<number> {
     ...(changesMembers && { changesMembers }),
     ...(misroutes && { misroutes }),
     ...(options.isStrict && { isStrict: true }),
+    ...(options.isMixed && { isMixed: true }),
     ...(testsEverything && { testsEverything }),
     ...(options.focus !== undefined && { focus: options.focus }),
   };
@@ -205,7 +210,7 @@ async function runSeeds(options: Options): Promise<number> {
     onReport,
   });
   print(totals, (performance.now() - startedMs) / 1000);
-  const missed = isRandom && !options.isStrict ? uncoveredPaths(totals.counters) : [];
+  const missed = isRandom && !options.isStrict && !options.isMixed ? uncoveredPaths(totals.counters) : [];
   const requiresFullCoverage = form === 'long' && count >= SEEDS_FOR_FULL_COVERAGE;
   if (missed.length > 0)
     console.log(

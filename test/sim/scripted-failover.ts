@@ -17,6 +17,7 @@ export function withScriptedFailover(
     raft: timing,
     ...scenario
   }: Partial<Scenario> & {
+    readonly featureLevel?: number;
     readonly slot?: Partial<SlotSettings>;
     readonly raft?: Partial<SlotSettings['raft']>;
   },

@@ -17,6 +17,7 @@ import { checkHistory } from './checks/history-checker.js';
 import { pendingWork } from './checks/pending-work.js';
 import type { FaultKind, PlannedFault } from './fault-plan.js';
 import { startKeyCountClients } from './key-count-workload.js';
+import { planUpgrade } from './mixed-cluster.js';
 import { setProbeListener } from './probes.js';
 import { QueueWorkload } from './queue-workload.js';
 import { assertScanFinds } from './scan-all.js';
@@ -93,6 +94,8 @@ export interface RunOptions {
   readonly misroutes?: boolean;
   /** Runs much more of the `strict` workload, and less of the others. The table starts with four slots. */
   readonly isStrict?: boolean;
+  /** Starts at the previous feature level (`mixed-cluster.ts`). */
+  readonly isMixed?: boolean;
   /** Runs the auto-split scenario (`auto-split-scenario.ts`) instead of a random run. */
   readonly isGrowing?: boolean;
   /** Runs the failover scenario (`failover-scenario.ts`) instead of a random run. */
@@ -111,7 +114,10 @@ export function simulate(seed: number, options: RunOptions = {}): Promise<RunRes
     options,
   );
   const clusterOptions = { seed, scenario, ...(logLine && { logLine }), ...(turnEach && { turnEach }) };
-  return runSimulation(clusterOptions, (own) => randomRun(own, options));
+  return runSimulation(clusterOptions, (own) => {
+    if (options.isMixed) planUpgrade(own, seed);
+    return randomRun(own, options);
+  });
 }
 
 function applyOptions(scenario: Scenario, options: RunOptions): Scenario {
