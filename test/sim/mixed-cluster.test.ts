@@ -77,9 +77,9 @@ test('a transaction that is open when all nodes are killed is finished at the ne
       for (const machine of sim.machines) sim.stopMachine(machine, 'kill');
       raiseLevel(sim);
       for (const machine of sim.machines) machine.boot();
+      await sim.wait('the new level', WAIT_MS_MAX, () => sim.placement.topology?.featureLevel === FEATURE_LEVEL);
       await cluster.settle();
       await sim.wait('the transaction to end', WAIT_MS_MAX, () => !hasOpenTxn(cluster));
-      assert.equal(sim.placement.topology!.featureLevel, FEATURE_LEVEL);
       const [[a, b]] = (await cluster.connect(3).run('MGET a b')) as [[string, string]];
       assert.equal(a, b);
       outcomes.add(a);

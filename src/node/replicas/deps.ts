@@ -31,7 +31,7 @@ import type { RetiredLogs } from './retired-logs.js';
 
 /**
  * Handles the requests of cross-slot transactions that no slot can execute on its own
- * (`node/txn/dist-txn-manager.ts`).
+ * (`node/txn/transactions.ts`).
  */
 export interface DistTxnDriver {
   execute(

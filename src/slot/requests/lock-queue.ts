@@ -173,7 +173,7 @@ export class LockQueue<R> {
     // target slot, for which the merge waits in turn.
     if (lockRequest !== undefined && this.slot.state.ownership.isMergingAway) return reject(entry, 'timeout');
     if (this.mayPass(entry)) return this.pass(entry);
-    // The transaction holds locks in other slots, so waiting could deadlock (`node/txn/lock-set.ts`). It may
+    // The transaction holds locks in other slots, so waiting could deadlock (`node/mixed-cluster/`). It may
     // only wait for a transaction that is already releasing its locks.
     if (lockRequest?.command.waits === false && !this.mayPass(entry, true)) return reject(entry, 'busy');
     this.waiting.push(entry);
