@@ -8,6 +8,7 @@ import type { Extent, GroupHistory, RangeSummary, TableHistory } from '../catalo
 import type { Journal } from '../catalog/journal.js';
 import { baseAt } from '../catalog/lineage.js';
 import { logPackName } from '../catalog/packs.js';
+import { isTxnStep } from '../restore/consistent-cut.js';
 import type { FollowLimits } from './limits.js';
 import { trackRangeChange } from './table-events.js';
 
@@ -112,7 +113,7 @@ function track(table: TableHistory, group: GroupHistory, entry: BinlogEntry, sum
   if (table.periods.length === 0) table.existedMs = Math.min(table.existedMs, timeMs);
   for (const body of bodies) {
     if (body.kind !== 'step') continue;
-    if ('txnId' in body.command) summary.hasTxns = true;
+    if (isTxnStep(body.command) || body.command.kind === 'forgetParts') summary.hasTxns = true;
     else trackRangeChange(table, group, body.command);
   }
 }

@@ -1,19 +1,22 @@
 /**
- * Extends a cut until it is *consistent*: a state that the cluster could have been in when it crashed.
+ * Extends a cut until it is *consistent*. Each slot has its own clock, so a point in time can divide the entries of a
+ * transaction in a way that no crash could (docs/internals/transactions.md).
  *
- * Each slot has its own clock, so a point in time can fall in the middle of a two-phase commit in an impossible way
- * (docs/internals/transactions.md). A transaction's records have four phases, and a consistent cut includes a record
- * only together with all records of earlier phases.
+ * A consistent cut includes a part, or the resolution that commits it, only together with all parts of the transaction.
+ * This ends even if every entry is a part: a transaction holds the grants of all its slots at once, so all logs have
+ * their parts in the same order, and one transaction can only pull in earlier ones.
+ *
+ * The records of a two-phase commit have four phases, and each is included only with all records of earlier phases.
  */
-import type { InternalCommand } from '../../slot/model/internal-commands.js';
+import { type InternalCommand, isOnlyPart } from '../../slot/model/internal-commands.js';
 import { decodeEntry } from '../../slot/model/log-entry.js';
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
 import { maxOf } from '../../util/lists.js';
 import type { Cut } from '../catalog/cut.js';
 
-const PHASES = { lock: 0, commit: 1, finish: 2, forget: 3 } as const;
+const PHASES = { part: 0, resolve: 1, lock: 0, commit: 1, finish: 2, forget: 3 } as const;
 
-export type TxnStep = Extract<InternalCommand, { readonly kind: keyof typeof PHASES }>;
+type TxnStep = Extract<InternalCommand, { readonly kind: keyof typeof PHASES }>;
 
 export interface TxnLogRecord {
   readonly groupId: number;
@@ -22,16 +25,22 @@ export interface TxnLogRecord {
   readonly txnId: string;
 }
 
-export function txnStepsOf({ kind, data }: BinlogEntry): TxnStep[] {
-  if (kind !== 'command') return [];
-  const commands = decodeEntry(data).bodies.flatMap((body) => (body.kind === 'step' ? [body.command] : []));
-  return commands.filter((command): command is TxnStep => command.kind in PHASES);
+export function isTxnStep(command: InternalCommand): command is TxnStep {
+  return command.kind in PHASES && !isOnlyPart(command);
 }
 
-/** A `finish` that only releases locks can happen at any time, so it is left out. */
+export function internalCommandsOf({ kind, data }: BinlogEntry): InternalCommand[] {
+  if (kind !== 'command') return [];
+  return decodeEntry(data).bodies.flatMap((body) => (body.kind === 'step' ? [body.command] : []));
+}
+
+/** A step that only releases locks can happen at any time, so it is left out. */
 export function txnRecordsOf(groupId: number, entry: BinlogEntry): TxnLogRecord[] {
-  return txnStepsOf(entry)
-    .filter((step) => step.kind !== 'finish' || step.writeSet.length > 0)
+  return internalCommandsOf(entry)
+    .filter(isTxnStep)
+    .filter((step) =>
+      step.kind === 'resolve' ? step.commits : step.kind !== 'finish' || step.writeSet.length > 0,
+    )
     .map(({ kind, txnId }) => ({ groupId, index: entry.index, kind, txnId }));
 }
 
@@ -45,7 +54,9 @@ export function extendToConsistentCut(
   for (let hasChanged = true; hasChanged;) {
     hasChanged = false;
     for (const txn of txns) {
-      const phase = maxOf(txn.filter(isIncluded).map(({ kind }) => PHASES[kind]));
+      const phase = maxOf(
+        txn.filter(isIncluded).map(({ kind }) => PHASES[kind === 'part' ? 'resolve' : kind]),
+      );
       for (const record of txn) {
         if (PHASES[record.kind] >= phase || isIncluded(record)) continue;
         cut.extend(record.groupId, record.index);

@@ -76,11 +76,8 @@ async function planTogether(packs: PackReader, tables: readonly SelectedTable[])
     { indexOf, extend: (groupId, index) => cutsByGroup.get(groupId)!.extend(groupId, index) },
     records,
   );
-  const unprepared = records.filter(
-    ({ kind, groupId, index }) => kind === 'lock' && index > indexOf(groupId),
-  );
   const ends = new Map(groups.map(({ group }) => [group.groupId, { group, index: indexOf(group.groupId) }]));
-  const outcomes = new TxnOutcomes(packs, ends, new Set(unprepared.map(({ txnId }) => txnId)));
+  const outcomes = new TxnOutcomes(packs, ends, records);
   return tables
     .filter(({ isWanted }) => isWanted)
     .map((selected) => toPlan(selected, cuts.get(selected)!, outcomes));

@@ -10,6 +10,7 @@ import { keyInState, nodeKey } from '../../slot/model/key-encoding.js';
 import { EXPECTED_SOURCE, MERGE_TARGET } from '../../slot/model/range-records.js';
 import { initialConfiguration } from '../../slot/model/replica-descriptor.js';
 import { decodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
+import { COMMITTED_PREFIX, decodePartRecord, listParts, UNRESOLVED_PREFIX } from '../../slot/txn/part.js';
 import { listTxnRecords, txnRecordName } from '../../slot/txn/txn-records.js';
 import type { Base, GroupHistory, Snapshot } from '../catalog/history.js';
 import { baseAt, type Lineage, traceLineage } from '../catalog/lineage.js';
@@ -153,11 +154,22 @@ export class Replay {
   /** Ends the transactions and any merge that were in progress at the cut. */
   private async settle(slot: ReplayedSlot, { groupId }: GroupHistory): Promise<void> {
     const { locks, internal } = slot.state;
+    const { outcomes } = this.plan;
+    for (const txnId of listParts(internal, UNRESOLVED_PREFIX)) {
+      const { groupIds } = decodePartRecord(internal.get(UNRESOLVED_PREFIX + txnId)!);
+      const commits = await outcomes.commits(txnId, groupIds);
+      await slot.applyInternal({ kind: 'resolve', txnId, commits }, this.featureLevel);
+    }
     for (const txnId of [...locks.lockHolders]) {
-      const writeSet = await this.plan.outcomes.writeSetOf(txnId, groupId);
+      const writeSet = await outcomes.writeSetOf(txnId, groupId);
       await slot.applyInternal({ kind: 'finish', txnId, writeSet }, this.featureLevel);
     }
-    const names = [EXPECTED_SOURCE, MERGE_TARGET, ...listTxnRecords(internal).map(txnRecordName)];
+    const names = [
+      EXPECTED_SOURCE,
+      MERGE_TARGET,
+      ...internal.namesWithPrefix(COMMITTED_PREFIX),
+      ...listTxnRecords(internal).map(txnRecordName),
+    ];
     slot.state.publishInternal(new Map(names.map((name) => [name, undefined])));
     await slot.checkpoint();
   }

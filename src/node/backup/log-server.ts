@@ -137,7 +137,7 @@ async function confirmEnd(
     committedIndexOf(slot, binlog.extentOf(slot.replicaId)!) >= index;
   if (!(await isConfirmedLeader(router, slot, deadlineMs)) || !(await waitUntil(isStored(lastIndex))))
     return undefined;
-  // The backup may not include the table that decides such a transaction.
+  // The backup may not include the other tables of such a transaction, so only this log can tell how it ends.
   const foreign = [...locks.lockHolders].filter(spansTables);
   const hasFinished = (): boolean => !foreign.some((txnId) => locks.hasLockHolder(txnId));
   const isConfirmed =
