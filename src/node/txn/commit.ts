@@ -7,12 +7,14 @@
  */
 import type { Timer } from '../../runtime/env.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
-import type { PartCommand, ResolveCommand } from '../../slot/model/internal-commands.js';
+import type { TxnLogCommand } from '../../slot/model/internal-commands.js';
 import { maxReceiptBytes, type PrecomputedReplies } from '../../slot/model/receipts.js';
 import { encodeChanges } from '../../slot/txn/part.js';
 import { sumOf } from '../../util/lists.js';
 import type { RouteOutcome } from '../routing/route.js';
 import type { CommitOutcome, Part } from './participant.js';
+import { resolveInOrder } from './resolve-in-order.js';
+import { spansTables, tablesOfTxn } from './txn-id.js';
 import type { TxnNode } from './txn-node.js';
 
 /** Room for the rest of an entry that holds a part. */
@@ -20,7 +22,7 @@ const ENTRY_OVERHEAD_BYTES = 256;
 
 export type SendToParticipant = (
   groupId: number,
-  command: PartCommand | ResolveCommand,
+  command: TxnLogCommand,
   receipts?: readonly PrecomputedReplies[],
 ) => Promise<RouteOutcome>;
 
@@ -39,23 +41,27 @@ export function commitParts(
 
   const { promise, resolve: report } = Promise.withResolvers<CommitOutcome>();
   const positions = new Map<number, LogPosition>();
+  const mayHavePart = new Set(groupIds);
   const { outcomes } = node.replicas;
   let timer: Timer | undefined;
   let isDecided = false;
   const decide = (outcome: CommitOutcome): void => {
     if (isDecided) return;
     isDecided = true;
-    report(outcome);
-    if (parts.length === 1) return;
     timer?.cancel();
     outcomes.resolutionListeners.delete(txnId);
-    if (outcome.kind === 'unknown') return;
+    if (parts.length === 1 || outcome.kind === 'unknown') return report(outcome);
+    if (spansTables(txnId) && positions.size < parts.length)
+      return void confirmAcrossTables(node, txnId, [...mayHavePart], outcome, send).then(report);
+    report(outcome);
     const resolution = { kind: 'resolve', txnId, commits: outcome.kind === 'committed' } as const;
     for (const groupId of groupIds) void send(groupId, resolution);
   };
   const onOutcome = (groupId: number, outcome: RouteOutcome): void => {
-    if (outcome.kind === 'rejected')
+    if (outcome.kind === 'rejected') {
+      mayHavePart.delete(groupId);
       return decide({ kind: 'aborted', reason: outcome.reason === 'noLeader' ? 'timeout' : outcome.reason });
+    }
     if (outcome.kind === 'done') positions.set(groupId, outcome.logPosition!);
     if (positions.size === parts.length) return decide({ kind: 'committed', positions });
     if (outcome.kind === 'done' || isDecided) return;
@@ -76,4 +82,22 @@ export function commitParts(
     );
   });
   return promise;
+}
+
+/** Resolves the parts before the outcome is reported, because recovery may decide otherwise if a table is dropped. */
+async function confirmAcrossTables(
+  node: TxnNode,
+  txnId: string,
+  groupIds: readonly number[],
+  outcome: CommitOutcome,
+  send: SendToParticipant,
+): Promise<CommitOutcome> {
+  const proposal = outcome.kind === 'committed';
+  const commits = await resolveInOrder(txnId, groupIds, proposal, async (groupId, command) => {
+    const result = await send(groupId, command);
+    return result.kind === 'done' ? result.replies[0] : undefined;
+  });
+  // A slot that has forgotten such a commit answers as if it had aborted.
+  const hasDrop = tablesOfTxn(txnId).some((tableId) => node.publishedTopology().isTableDropped(tableId));
+  return commits === proposal && (commits || !hasDrop) ? outcome : { kind: 'unknown' };
 }

@@ -14,7 +14,8 @@ import { COMMITTED_PREFIX, decodePartRecord, listParts, UNRESOLVED_PREFIX } from
 import type { NodeSlot } from '../node-slot.js';
 import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
-import { tablesOfTxn } from './txn-id.js';
+import { resolveInOrder } from './resolve-in-order.js';
+import { spansTables, tablesOfTxn } from './txn-id.js';
 import type { TxnNode } from './txn-node.js';
 
 /** A part counts as abandoned if two consecutive sweeps find it. */
@@ -81,8 +82,15 @@ export class PartRecovery {
       decide(all.every((state) => state === PART_STATES.unresolved) || undefined),
     );
     const commits = await decision;
+    if (commits === undefined) return;
+    const path = spansTables(txnId) ? groupIds.slice(0, groupIds.indexOf(groupId)) : [];
+    const existing = path.filter((other) => this.fateOfGroup(other, txnId) === undefined);
+    const adopted = await resolveInOrder(txnId, existing, commits, (to, step) =>
+      this.send(to, 'write', step),
+    );
     // If the commit was forgotten in the meantime, this slot has resolved its part already, and this changes nothing.
-    if (commits !== undefined) await this.send(groupId, 'write', { kind: 'resolve', txnId, commits });
+    if (adopted !== undefined)
+      await this.send(groupId, 'write', { kind: 'resolve', txnId, commits: adopted });
   }
 
   private async inquire(groupId: number, txnId: string): Promise<number | undefined> {
