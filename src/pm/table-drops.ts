@@ -1,7 +1,8 @@
 /**
- * Prepares a table for being dropped. Its slots may coordinate transactions with other tables, and then hold the only
- * copy of those tables' write sets (docs/internals/transactions.md). The table is therefore first marked as dropping,
- * which stops such transactions from committing, until its leaders report that the rest are resolved.
+ * Prepares a table for being dropped. Its slots may coordinate two-phase commits with other tables, and then hold the
+ * only copy of those tables' write sets (`node/mixed-cluster/`). The table is therefore first marked as dropping, which
+ * stops such transactions from committing, until its leaders report that the rest are resolved. Feature level 9 starts
+ * no two-phase commits, but some may be left from before the upgrade.
  */
 import type { GroupInfo } from '../cluster/topology.js';
 import { type Env, pause } from '../runtime/env.js';

@@ -1,4 +1,8 @@
-/** A node's part in dropping a table without losing the transactions that it coordinates (`pm/table-drops.ts`). */
+/**
+ * A node's role in dropping a table without losing the two-phase commits that it coordinates (`pm/table-drops.ts`).
+ * Transactions with parts never delay a drop, because each slot has its own changes.
+ */
+import { lockRecordName } from '../../slot/txn/key-locks.js';
 import { listTxnRecords } from '../../slot/txn/txn-records.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { Replicas } from '../replicas/replicas.js';
@@ -22,5 +26,6 @@ function mayOweWriteSet(slot: NodeSlot | undefined): boolean {
   const { locks, internal } = slot.state;
   const isOwed = (txnId: string): boolean =>
     spansTables(txnId) && parseCoordinatorId(txnId) === slot.descriptor.groupId;
-  return !slot.isLeaderUpToDate || [...locks.lockHolders, ...listTxnRecords(internal)].some(isOwed);
+  const locking = [...locks.lockHolders].filter((txnId) => internal.get(lockRecordName(txnId)) !== undefined);
+  return !slot.isLeaderUpToDate || [...locking, ...listTxnRecords(internal)].some(isOwed);
 }
