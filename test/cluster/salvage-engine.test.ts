@@ -59,7 +59,8 @@ before(async () => {
   await save(STRINGS);
   await talus('slot', 'split', 'default', '0', '--at', '8000', '--wait');
   await talus('compact');
-  await Promise.all(STRINGS.map((key) => client.query('APPEND', key, '!')));
+  await Promise.all(STRINGS.filter((key) => key !== 's78').map((key) => client.query('APPEND', key, '!')));
+  await client.query('EVAL', "return redis.call('APPEND', 's78', '!')", '0');
   await client.query(
     'EVAL',
     "return redis.call('SET', KEYS[1], redis.call('STRLEN', 's77'))",
@@ -127,11 +128,12 @@ function flipLastBlock(): void {
 
 test('split slots are found without the rows of the node, and pending writes to lost keys are reported', async () => {
   flipByte(filesIn(directory, TABLES)[0]!, 20);
-  flipValue(directory, TABLES, 's77');
+  for (const key of ['s77', 's78']) flipValue(directory, TABLES, key);
   const { kept, suspect, unassigned } = await salvageAndStart();
   assert.ok(kept > KEYS - 100, `${kept} keys kept`);
-  assert.ok(suspect.includes('{s77}length'));
-  assert.ok(suspect.includes('s77') && suspect.length < 100);
+  // The log has the changes of a script, so they do not depend on the lost key that it has read.
+  assert.equal(await client.query('GET', '{s77}length'), String(textOf('s77', 80).length + 1));
+  assert.ok(suspect.includes('s77') && suspect.includes('s78') && suspect.length < 100);
   assert.deepEqual(unassigned, []);
 });
 

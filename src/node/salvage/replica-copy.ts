@@ -17,12 +17,14 @@ import { encodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
 import type { BinlogRemains } from '../../storage/binlog/recovery.js';
 import { u32 } from '../../util/bytes.js';
+import { pushAll } from '../../util/lists.js';
 import { plural } from '../../util/plural.js';
 import type { CorruptionLog } from '../replicas/corrupt-replicas.js';
 import { desiredMemberIds } from '../topology/members.js';
 import type { FoundReplica } from './inventory.js';
 import { finishLostMerges, fitToTopology, type HandoverDeps } from './lost-handovers.js';
 import type { SalvageOutput } from './output.js';
+import { PartKeys } from './part-keys.js';
 import { hasLosses, type SlotSummary } from './report.js';
 import { type CopyDeps, StateCopy } from './state-copy.js';
 
@@ -76,11 +78,12 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
       summary.problems.push('any key may be outdated, because a table file is incomplete');
     await copy.run(handover?.keys ?? meta.keys, pending.length);
   }
+  const parts = new PartKeys(copy.internal);
+  const partKeys = [...parts.follow(pending), ...parts.unresolvedKeys];
   if (meta !== undefined || handover !== undefined)
-    await reportDependents(copy, summary, pending, descriptor.isByRange === true);
+    await reportDependents(copy, summary, pending, partKeys, descriptor.isByRange === true);
   if (!handover?.isClipped) await notePendingSplits(deps, stateId, pending);
-  for (const request of requestsOf(dropped))
-    for (const key of keysOfBody(request, stateMachine)) await copy.report(key, 'suspect');
+  await reportDropped(copy, parts, requestsOf(dropped));
   const recorded = log && deps.corruptionLog.get(log.replicaId);
   if (recorded !== undefined) summary.problems.push(`the node had quarantined the replica: ${recorded}`);
   const voters = meta?.configuration.voters ?? members;
@@ -174,13 +177,32 @@ function requestsOf(entries: readonly BinlogEntry[]): readonly RequestBody[] {
   return entries.flatMap(({ kind, data }) => (kind === 'command' ? decodeEntry(data).bodies : []));
 }
 
-/** The node will apply the requests without the lost keys, so their results may differ from the original ones. */
+/** An unresolved part may have lost its resolution too, which the other slots do not remember for long. */
+async function reportDropped(
+  copy: StateCopy,
+  parts: PartKeys,
+  requests: readonly RequestBody[],
+): Promise<void> {
+  const keys = [
+    ...requests.flatMap((request) => keysOfBody(request, stateMachine)),
+    ...parts.follow(requests),
+  ];
+  if (requests.length > 0) pushAll(keys, parts.unresolvedKeys);
+  for (const key of keys) await copy.report(key, 'suspect');
+}
+
+/**
+ * The node will apply the requests without the lost keys, so their results may differ from the original ones. What a
+ * part does to each of `partKeys` depends only on that key.
+ */
 async function reportDependents(
   copy: StateCopy,
   summary: SlotSummary,
   requests: readonly RequestBody[],
+  partKeys: readonly Buffer[],
   isByRange: boolean,
 ): Promise<void> {
+  for (const key of partKeys) if (await copy.isUnreliable(key, isByRange)) await copy.report(key, 'suspect');
   let hasUnknownWrites = false;
   for (const { keys, undeclared } of requests.flatMap(accessesOf)) {
     const mayReadLostKey = undeclared !== undefined && hasLosses(summary);

@@ -69,6 +69,8 @@ export interface CopyDeps {
 }
 
 export class StateCopy {
+  /** The internal records that `run` has copied. */
+  internal: ReadonlyMap<string, Buffer> = new Map();
   private hasNotes = false;
   private hasAllRecords = true;
   private readonly reportedKeys: string[] = [];
@@ -96,6 +98,7 @@ export class StateCopy {
     if (hasGaps) summary.problems.push('a part of the list of keys is lost');
     for await (const [row] of source.rows(reclaimRange(stateId))) await output?.put(row, EMPTY);
     const internal = await this.readInternalRecords();
+    this.internal = internal;
     if (handover !== undefined) recordHandover(internal, handover);
     if (internal.has(INDEX_RECORD)) {
       const isComplete =
