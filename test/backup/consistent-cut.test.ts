@@ -76,3 +76,25 @@ test('a cut that splits no transaction is unchanged', () => {
   ]);
   assert.deepEqual(extended(cut, records), cut);
 });
+
+test('a cut has all parts of a transaction or none, and gains no later transaction', () => {
+  const groups = fc.uniqueArray(fc.nat(SLOTS - 1), { minLength: 2 });
+  const ends = fc.array(fc.nat(30), { minLength: SLOTS, maxLength: SLOTS });
+  fc.assert(
+    fc.property(fc.array(groups, { maxLength: 20 }), ends, (txns, ends) => {
+      const logs = ends.map((): Omit<TxnLogRecord, 'index'>[] => []);
+      for (const [number, groupIds] of txns.entries())
+        for (const groupId of groupIds)
+          for (const kind of ['part', 'resolve'] as const)
+            logs[groupId]!.push({ groupId, kind, txnId: String(number) });
+      const records = logs.flatMap((log) => log.map((record, at) => ({ ...record, index: at + 1 })));
+      const txnsIn = (cut: ReadonlyMap<number, number>): number[] =>
+        records.filter(({ groupId, index }) => index <= cut.get(groupId)!).map(({ txnId }) => Number(txnId));
+      const requested = new Map(ends.entries());
+      const cut = extended(requested, records);
+      for (const { kind, txnId, groupId, index } of records)
+        if (kind === 'part') assert.equal(index <= cut.get(groupId)!, txnsIn(cut).includes(Number(txnId)));
+      assert.equal(Math.max(...txnsIn(cut)), Math.max(...txnsIn(requested)));
+    }),
+  );
+});

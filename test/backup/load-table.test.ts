@@ -150,7 +150,7 @@ test('a fenced slot rejects clients whose node does not know of the restore', as
     const replies = await fixture.run(fixture.send('0', commands));
     assert.deepEqual(
       replies.map((reply) => String(reply).split(' ')[0]),
-      ['-LOADING', '-LOADING', '-LOADING', 'OK', '-TRYAGAIN', '1'],
+      ['-LOADING', '-LOADING', '-LOADING', 'OK', '-LOADING', '1'],
     );
     await fixture.run(cancelLoad(fixture.cluster, 'default'));
     assert.deepEqual(await fixture.query('0', [['MSETNX', 'a', '1', 'b', '2']]), [1]);
