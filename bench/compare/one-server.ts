@@ -10,6 +10,7 @@ import { ServerPool } from '../servers/server-pool.js';
 import type { System } from '../servers/system.js';
 import type { TalusOptions } from '../servers/talus.js';
 import {
+  type Comparison,
   compare,
   cpuUsPerCommand,
   fill,
@@ -51,6 +52,8 @@ interface Result {
 }
 
 const NODES = 3;
+/** A new server's first warm-up is this many times as long, because it must compile the entire write path. */
+const FIRST_WARM_UP_FACTOR = 5;
 const ratiosMin = { home: 0.7, spread: 0.35, previous: 0.95 };
 const WORKLOADS: readonly Workload[] = [
   { selector: 'set', name: 'SET', load: {}, ratiosMin },
@@ -84,6 +87,7 @@ export const oneServer: Suite<Workload, Options> = {
     const needed = chosen.filter((name) => workloads.some((one) => name in one.ratiosMin));
     const { systems, checkLayouts } = await startSystems(['one', ...needed], context);
     if (workloads.some(({ load }) => load?.mix?.endsWith('get'))) await fillKeys(systems, report);
+    await warmUp(WORKLOADS[0]!, systems, FIRST_WARM_UP_FACTOR * options['warm-seconds'], report);
     for (const workload of workloads) {
       const compared = systems.filter(({ name }) => name === 'one' || name in workload.ratiosMin);
       const tables = await (workload.load ? measureLoad : measureJobs)(workload, compared, context);
@@ -135,15 +139,26 @@ async function fillKeys(systems: readonly System[], report: Report): Promise<voi
   checkErrors(report, 'Writing all keys', errors);
 }
 
-async function measureLoad(workload: Workload, systems: readonly System[], context: Context<Options>) {
-  const { seconds, rounds, 'warm-seconds': warmSeconds } = context.options;
-  const load: LoadSpec = { ...STANDARD_LOAD, via: 'all', generator: 'own', seconds, ...workload.load };
-  const warmUp = await compare({ ...load, seconds: warmSeconds }, systems, warmSeconds > 0 ? 1 : 0);
-  const measured = await compare(load, systems, rounds);
-  const errors = [...warmUp.systems, ...measured.systems].flatMap(({ name, rounds }) =>
+function loadOf(workload: Workload, seconds: number): LoadSpec {
+  return { ...STANDARD_LOAD, via: 'all', generator: 'own', seconds, ...workload.load };
+}
+
+function errorsOf({ systems }: Comparison): string[] {
+  return systems.flatMap(({ name, rounds }) =>
     rounds.flatMap(({ errors, firstError }) => (errors > 0 ? [`${name}: ${firstError}`] : [])),
   );
-  checkErrors(context.report, workload.name, errors);
+}
+
+async function warmUp(workload: Workload, systems: readonly System[], seconds: number, report: Report) {
+  const errors = seconds > 0 ? errorsOf(await compare(loadOf(workload, seconds), systems, 1)) : [];
+  if (errors.length > 0) checkErrors(report, `${workload.name}, warm-up`, errors);
+}
+
+async function measureLoad(workload: Workload, systems: readonly System[], context: Context<Options>) {
+  const { seconds, rounds, 'warm-seconds': warmSeconds } = context.options;
+  await warmUp(workload, systems, warmSeconds, context.report);
+  const measured = await compare(loadOf(workload, seconds), systems, rounds);
+  checkErrors(context.report, workload.name, errorsOf(measured));
   const results = measured.systems.map((stats): Result => {
     reportRounds(context.report, `${workload.name}, ${stats.name}`, stats.rounds);
     return { ...stats, cpuUs: cpuUsPerCommand(stats), isLowerBound: isLowerBound(stats) };
