@@ -247,7 +247,7 @@ export const nodeConfigSchema = z.object({
     'The leader of a slot stops sending log entries to a follower while this many bytes are unacknowledged.',
   ),
   logMemoryBytesMax: bytes(1024, 16 * MIB).describe(
-    'Maximum size of the applied log entries that are cached in memory for followers, divided equally among the slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger.',
+    'Maximum size of the applied log entries that a leader caches in memory for lagging followers, divided equally among the slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger.',
   ),
   logTailBytes: bytes(1024, 512 * MIB).describe(
     'Size of the applied log entries that are retained on disk for lagging followers, divided equally among the slots on the node. A slot can retain more during a snapshot, split or merge. Entries are deleted sooner if no follower or backup needs them.',
