@@ -49,7 +49,8 @@ const partial: RouteOutcome = { kind: 'unknown', reason: 'partial' };
 test('keys of one slot are routed unchanged, and keys of several slots need a transaction', () => {
   assert.deepEqual(plan('get a'), { kind: 'one', slot: slotOf('a') });
   assert.deepEqual(plan('mset {t}a 1 {t}b 2'), { kind: 'one', slot: slotOf('{t}a') });
-  for (const line of ['mget a b c d', 'mset a 1 b 2', 'del a b c']) assert.equal(plan(line).kind, 'crossSlot');
+  for (const line of ['mget a b c d', 'mset a 1 b 2', 'del a b c'])
+    assert.equal(plan(line).kind, 'crossSlot');
   assert.equal(plan('msetnx a 1 b 2 c 3').kind, 'crossSlot');
   assert.equal(plan('rename a b').kind, 'crossSlot');
 });
