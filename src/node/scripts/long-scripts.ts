@@ -113,7 +113,9 @@ export class LongScripts {
       case 'busy':
         return this.markBusy(message);
       case 'kill':
-        return this.killSoon(message, (result) => this.send(from, { kind: 'killReply', requestId: message.requestId, result }));
+        return this.killSoon(message, (result) =>
+          this.send(from, { kind: 'killReply', requestId: message.requestId, result }),
+        );
       case 'killReply':
         return this.killRequests.get(message.requestId)?.(from, message.result);
     }
