@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NewTable } from '../../src/pm/validate.js';
+import { internalBatch } from '../../src/slot/model/request-body.js';
 import { show } from '../commands/harness.js';
 import { FocusedRun } from './focused/focused-run.js';
 import { focusedSettings } from './focused/settings.js';
@@ -210,45 +211,93 @@ for (const failing of [0, 1])
       assert.ok(a === '"1"' || reply.startsWith('-'), `${reply}, and then ${a}`);
     }));
 
-for (const isUncommitted of [false, true])
-  test(`a lock ends if the table of its coordinator is dropped ${isUncommitted ? 'before' : 'after'} the commit`, () =>
+for (const isEarly of [false, true])
+  test(`a part is applied if another table of its transaction is dropped ${isEarly ? 'before' : 'after'} the reply`, () =>
     inCluster(1, async (run) => {
       await run.createTable({ name: 'second', mode: 'quorum' });
-      if (!isUncommitted) await run.createTable({ name: 'third', mode: 'quorum' });
+      if (!isEarly) await run.createTable({ name: 'third', mode: 'quorum' });
       const [writer, coordinator] = [run.client(1), run.sim.machines[0]!];
       writer.send('MULTI; SET key 10; SELECT second; MSET x 1 y 2; EXEC');
       const { locks } = run.replica(run.sim.machines[1]!, run.table.groups[0]!.groupId)!.state;
       await run.expect('the lock', () => locks.isHeld('key'));
       run.impair('stall', ['request'], coordinator);
-      if (!isUncommitted) assert.equal(await writer.last(), '[+OK, +OK, +OK]');
+      if (!isEarly) assert.equal(await writer.last(), '[+OK, +OK, +OK]');
       run.crash(coordinator, 'drop');
       const { manager } = run.sim.placement.pm!;
       const drop = () => manager.dropTable('second');
-      void (isUncommitted ? drop() : manager.tableDrops.whenResolved('second', drop));
+      void (isEarly ? drop() : manager.tableDrops.whenResolved('second', drop));
       await run.sleep(3000);
       assert.ok(manager.state().tables.every(({ name }) => name !== 'second'));
       await run.recover();
-      assert.equal(await run.client(2).call('GET key'), isUncommitted ? 'nil' : '"10"');
+      assert.equal(await run.client(2).call('GET key'), '"10"');
     }));
 
-test('a table stays usable if it cannot be dropped because it owes a write set', () =>
+for (const slow of [0, 1])
+  test(`an abort that slot ${slow} gets after a table is dropped does not divide the other table`, () =>
+    inCluster(2, async (run) => {
+      const second = await run.createTable({ name: 'second', mode: 'quorum' });
+      const { groupId: slowId } = run.table.groups[slow]!;
+      const delayed: (() => void)[] = [];
+      let isDelaying = true;
+      // The second table never gets its part. One slot gets the resolutions late, and the other loses the aborts.
+      for (const slot of run.sim.groupIds().flatMap((id) => run.sim.replicasOf(id))) {
+        const execute = slot.execute.bind(slot);
+        slot.execute = (request, ...rest) => {
+          const command = isDelaying && request.body.kind === 'step' ? request.body.command : undefined;
+          const { groupId } = slot.descriptor;
+          if (command?.kind === 'part' && groupId === second) return;
+          if (command?.kind !== 'resolve') execute(request, ...rest);
+          else if (groupId === slowId)
+            delayed.push(() => execute({ ...request, deadlineMs: Infinity }, ...rest));
+          else if (command.commits) execute(request, ...rest);
+          else request.done({ kind: 'unknown' });
+        };
+      }
+      run.client(1).send('MULTI; MSET a 1 b 1; SELECT second; SET x 1; EXEC');
+      await run.sleep(700);
+      const { manager } = run.sim.placement.pm!;
+      const dropped = manager.tableDrops.whenResolved('second', () => manager.dropTable('second'));
+      await run.sim.scheduler.settle(dropped, 1e7, 'the drop');
+      await run.sleep(700);
+      isDelaying = false;
+      for (const resolve of delayed) resolve();
+      await run.sleep(1000);
+      assert.match(await run.client(2).call('MGET a b'), /^\[(nil, nil|"1", "1")\]$/);
+    }));
+
+test('a table stays usable if it cannot be dropped because it owes a write set of a two-phase commit', () =>
   inCluster(1, async (run) => {
-    await run.createTable({ name: 'second', mode: 'quorum' });
-    const [writer, transaction] = [
-      run.client(1),
-      'MULTI; INCR key; SELECT second; MSET x 1 y 2; SELECT 0; EXEC',
-    ];
-    writer.send(transaction);
-    const { locks } = run.replica(run.sim.machines[1]!, run.table.groups[0]!.groupId)!.state;
-    await run.expect('the lock', () => locks.isHeld('key'));
+    const groupId = await run.createTable({ name: 'second', mode: 'quorum' });
+    const slot = run.replica(run.sim.machines[0]!, groupId)!;
+    const txnId = `${groupId}.1.old.1/${slot.descriptor.tableId}/${run.table.tableId}`;
+    const writeSet = Buffer.alloc(0);
     run.impair('stall', ['request'], run.sim.machines[0]!);
-    await writer.last();
+    for (const command of [
+      { kind: 'lock', txnId, exclusive: [Buffer.from('x')], shared: [], waits: true },
+      {
+        kind: 'commit',
+        txnId,
+        writeSet,
+        participants: [{ groupId: run.table.groups[0]!.groupId, writeSet }],
+      },
+    ] as const) {
+      let isDone = false;
+      const request = {
+        session: 'old',
+        kind: 'write',
+        allowFollowerRead: false,
+        deadlineMs: Infinity,
+      } as const;
+      slot.execute({ ...request, body: internalBatch(command), done: () => (isDone = true) }, 0);
+      await run.expect(command.kind, () => isDone);
+    }
     const dropped = run.sim.placement.pm!.manager.tableDrops.whenResolved('second', async () =>
       assert.fail(),
     );
     await assert.rejects(run.sim.scheduler.settle(dropped, 1e7, 'the drop'), /unfinished transactions/);
     await run.recover();
-    assert.equal(await writer.call(transaction), '[:2, +OK, +OK, +OK]');
+    const transaction = 'MULTI; INCR key; SELECT second; MSET x 1 y 2; SELECT 0; EXEC';
+    assert.equal(await run.client(1).call(transaction), '[:1, +OK, +OK, +OK]');
   }));
 
 for (const policy of ['allkeys-lru', 'noeviction'])
