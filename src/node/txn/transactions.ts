@@ -25,6 +25,7 @@ import type { Replicas } from '../replicas/replicas.js';
 import { type DistTxn, unitsOf } from '../routing/dist-txn.js';
 import type { Payload } from '../routing/payload.js';
 import type { Router } from '../routing/router.js';
+import type { LongScripts } from '../scripts/long-scripts.js';
 import type { CommandCosts } from '../stats/command-costs.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { readDirectly } from './direct-read.js';
@@ -46,6 +47,7 @@ export interface TransactionsDeps {
   readonly node: {
     readonly incarnation: string;
     readonly router: Router;
+    readonly longScripts: LongScripts;
     readonly accessHistories: { of(tableId: number): SlotState['accesses'] };
     readonly sizeLimits: { isFull(tableId: number): boolean };
     readonly pubsub: Pick<PubSub, 'needsKeyEvents' | 'publishNotices'>;
@@ -118,6 +120,9 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     const isLeader = anchor?.isLeader === true && (expectedTerm === 0 || expectedTerm === anchor.raft.term);
     if (!isLeader || !knowsTables(topology, { units }))
       return request.done({ kind: 'rejected', reason: 'notLeader' });
+    // The sender has learned of the new level first, and relies on this node to track the keys, which two-phase commit cannot.
+    if (distTxn.unitSizes && request.trackingNodeId !== undefined && topology.featureLevel < PARTS_LEVEL)
+      return request.done({ kind: 'rejected', reason: 'timeout' });
     if (this.pendingCount >= anchor.settings.outstandingRequestsMax)
       return request.done({ kind: 'rejected', reason: 'busy' });
     this.pendingCount++;
@@ -129,6 +134,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
         readBytesMax: this.fetchBytesMax,
       },
       ...{
+        from: request.from,
         writeId: request.writeId,
         deadlineMs: request.deadlineMs,
         tables: tablesOf(anchor, distTxn, topology),
@@ -180,13 +186,20 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
       this.replicas.diskPressure,
     );
     if (typeof checked === 'string') return refuse(txn, checked);
-    this.queues.getOrInsertComputed(txn.anchor.descriptor.tableId, () => new TxnQueue(this)).add(checked);
+    const { tableId, groupId } = txn.anchor.descriptor;
+    // In a mixed cluster, a batch has one anchor, so each anchor has its own queue.
+    const queueId = this.topology().featureLevel < PARTS_LEVEL ? -groupId : tableId;
+    this.queues.getOrInsertComputed(queueId, () => new TxnQueue(this)).add(checked);
   }
 
   // The dependencies of the queues.
 
   get router(): Router {
     return this.deps.node.router;
+  }
+
+  get longScripts(): LongScripts {
+    return this.deps.node.longScripts;
   }
 
   get session(): string {
