@@ -4,6 +4,12 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { Queue } from '../src/util/queue.js';
 
+test('items that are put back come first, also if the queue has to grow', () => {
+  const queue = new Queue([20, 21, 22]);
+  for (let item = 19; item >= 0; item--) queue.unshift(item);
+  assert.deepEqual([...queue], [...new Array(23).keys()]);
+});
+
 test('items come out in FIFO order after any sequence of pushes, shifts and pops', async () => {
   // A positive count pushes that many items, and a negative count removes them.
   const steps = fc.array(fc.integer({ min: -200, max: 200 }), { maxLength: 30 });

@@ -107,6 +107,17 @@ test('a task runs after the earlier commands and before the later ones', async (
   assert.deepEqual(harness.sentCommands, ['2: SET a 1', '2: SET a 2']);
 });
 
+test('a caller can wait for the earlier commands without delaying the later ones', async () => {
+  const harness = withLeader(2);
+  for (const value of [1, 2]) {
+    await send(harness, `SET a ${value}`);
+    harness.pipeline.whenCompleted(() => harness.replies.push(`after ${value}`));
+  }
+  await send(harness, 'SET a 3');
+  for (const at of [1, 0, 2]) harness.done(harness.sent[at]!);
+  assert.deepEqual(harness.replies, ['SET a 2 -> ok', 'SET a 1 -> ok', 'after 1', 'after 2', 'SET a 3 -> ok']);
+});
+
 test('a read is served at once only if nothing is pending in any slot', async () => {
   const harness = withLeader(2);
   harness.onReadNow = () => [bulk('now')];

@@ -56,7 +56,7 @@ test('PUBLISH waits for the earlier commands of its pipeline', async () => {
   };
   const from = subscriber.stream.text.length;
   const received = (): string => subscriber.stream.text.slice(from);
-  const reply = publisher.send('SET k v', 'PUBLISH a 1', 'SET l v', 'PUBLISH a 2', 'PING');
+  const reply = publisher.send('SET k v', 'PUBLISH a 1', 'SET {k}l v', 'PUBLISH a 2', 'PING');
   while (withheld.length < 2) await new Promise(setImmediate);
   assert.equal(received(), '');
   // The later write completes first, but no message is published until the earlier write completes.

@@ -17,7 +17,6 @@ import { MasterLocator } from '../../src/node/clients/sentinel/master-locator.js
 import { ClientSession, type Port, type SessionDeps } from '../../src/node/clients/session.js';
 import { PubSub } from '../../src/node/pubsub/pubsub.js';
 import type { TableCommand } from '../../src/node/routing/dist-txn.js';
-import type { Payload } from '../../src/node/routing/payload.js';
 import { SessionQueue } from '../../src/node/routing/session-queue.js';
 import type { ProcessStats } from '../../src/node/stats/process-stats.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
@@ -26,8 +25,11 @@ import { Connection } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import type { ReplyCallback } from '../../src/resp/handler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
+import type { Reply } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
+import { fromKeyName } from '../../src/slot/model/key-encoding.js';
+import { groupIdOfKey } from '../../src/slot/model/table-layout.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { FakeStream } from '../resp/fake-stream.js';
@@ -226,34 +228,43 @@ export class SessionHarness {
 
   private serve({ groupId, request }: LocalCall): void {
     this.served++;
-    let slot = this.slots.get(groupId);
-    if (slot === undefined) {
-      slot = new FakeSlot(1000);
-      this.slots.set(groupId, slot);
-    }
-    const own = slot;
-    const machine = this.view.costs.instrument(stateMachine, {
-      tableId: Math.floor((groupId - 1) / GROUPS_OF_TABLE),
-      isLeader: () => true,
-    });
-    // A cross-slot transaction runs entirely in the coordinator's fake slot. The cluster tests cover the real
-    // protocol.
-    const replies = commandsOf(request.body).map(({ argv, user }) => {
-      const context = { ...own.context(), user };
-      if (request.kind === 'read') return machine.read(own.begin(), argv, context);
-      const txn = own.begin();
-      const { reply, failed } = machine.apply(txn, argv, context);
-      if (!failed) own.commit(txn);
-      return reply;
-    });
+    const { body, kind } = request;
+    assert.ok(body.kind !== 'step');
+    const tableId = Math.floor((groupId - 1) / GROUPS_OF_TABLE);
+    const replies =
+      body.kind === 'distTxn'
+        ? body.commands.map((command) => this.runAcrossSlots(groupId, kind, command))
+        : body.commands.map((argv, at) =>
+            this.run(this.slotOf(groupId), kind, { tableId, argv, user: body.users?.[at] }),
+          );
     queueMicrotask(() => request.done({ kind: 'done', replies }));
   }
-}
 
-function commandsOf(payload: Payload): readonly Omit<TableCommand, 'tableId'>[] {
-  assert.ok(payload.kind !== 'step');
-  if (payload.kind === 'distTxn') return payload.commands;
-  return payload.commands.map((argv, at) => ({ argv, user: payload.users?.[at] }));
+  /** Runs a command of a transaction on the keys of all slots. The simulator's tests cover the real protocol. */
+  private runAcrossSlots(anchor: number, kind: 'read' | 'write', command: TableCommand): Reply {
+    const info = this.topology.tableById(command.tableId)!;
+    const groupIds = info.groups.map(({ groupId }) => groupId);
+    const slot = this.slotOf(groupIds.includes(anchor) ? anchor : groupIds[0]!);
+    slot.records = new Map(groupIds.flatMap((groupId) => [...this.slotOf(groupId).records]));
+    const reply = this.run(slot, kind, command);
+    const byGroup = Map.groupBy(slot.records, ([name]) => groupIdOfKey(info, fromKeyName(name)));
+    for (const groupId of groupIds) this.slotOf(groupId).records = new Map(byGroup.get(groupId));
+    return reply;
+  }
+
+  private run(slot: FakeSlot, kind: 'read' | 'write', { tableId, argv, user }: TableCommand): Reply {
+    const machine = this.view.costs.instrument(stateMachine, { tableId, isLeader: () => true });
+    const context = { ...slot.context(), user };
+    if (kind === 'read') return machine.read(slot.begin(), argv, context);
+    const txn = slot.begin();
+    const { reply, failed } = machine.apply(txn, argv, context);
+    if (!failed) slot.commit(txn);
+    return reply;
+  }
+
+  private slotOf(groupId: number): FakeSlot {
+    return this.slots.getOrInsertComputed(groupId, () => new FakeSlot(1000));
+  }
 }
 
 /** A session that asserts before each request that no required pre-dispatch check is inactive. */

@@ -11,7 +11,7 @@ import type { Message } from '../../src/raft/message.js';
 import type { StreamKind } from '../../src/rpc/transport/transport.js';
 import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
 import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
-import type { TwoPhaseCommand } from '../../src/slot/model/internal-commands.js';
+import type { InternalCommand } from '../../src/slot/model/internal-commands.js';
 import { internalBatch } from '../../src/slot/model/request-body.js';
 import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
 import type { Outcome, SlotRequest } from '../../src/slot/requests/request.js';
@@ -273,7 +273,7 @@ export class GroupHarness {
   submit(
     createMember: Member,
     kind: 'read' | 'write',
-    command: string | TwoPhaseCommand,
+    command: string | InternalCommand,
     options: {
       session?: string;
       timeoutMs?: number;

@@ -166,7 +166,7 @@ export class PubSubClient implements PubSubView, Subscriber {
   publish(kind: ChannelKind, name: Buffer, payload: Buffer): Reply | Promise<Reply> {
     const pubsub = this.requirePubSub();
     const count = valueOrPromise<number | Promise<number>>((done) =>
-      this.queue().afterPendingRequests(() => done(pubsub.publish(toTopic(kind, name), payload, this))),
+      this.queue().whenCompleted(() => done(pubsub.publish(toTopic(kind, name), payload, this))),
     );
     return count instanceof Promise ? count.then(integer) : integer(count);
   }

@@ -30,7 +30,7 @@ export interface TrackingDeps extends Pick<SessionDeps, 'nodeId'> {
   readonly view: { readonly clients: Pick<ClientRegistry, 'find'> };
 }
 
-export interface TrackedQueue extends Pick<Pipeline, 'name' | 'afterPendingRequests'> {
+export interface TrackedQueue extends Pick<Pipeline, 'name' | 'afterPendingRequests' | 'whenCompleted'> {
   readonly slots: Pick<Pipeline['slots'], 'enableTracking'>;
 }
 

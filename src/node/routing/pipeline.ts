@@ -14,6 +14,7 @@
 import type { Interval } from '../../slot/model/position.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
 import { Queue } from '../../util/queue.js';
+import { Completions } from './completions.js';
 import type { ReadReplies } from './forwarder.js';
 import { NO_LEADER, REROUTE_PAUSE_MS, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
@@ -36,7 +37,6 @@ export class Pipeline {
   private groupId: number | undefined;
   /** The units in flight that were rejected because their keys have moved. */
   private moved: Unit[] = [];
-  private lastSequence = 0;
   /** The newest unit that has taken effect, or may have. */
   private executedSequence = 0;
   /** The units up to this one were waiting while another ran out of time. They do not wait that long again. */
@@ -46,6 +46,7 @@ export class Pipeline {
   /** A batch that completes only a prefix reduces this limit, so that the rest is not sent once for each unit. */
   private batchUnitsMax = Number.POSITIVE_INFINITY;
   private isAdvancing = false;
+  private readonly completions = new Completions();
 
   constructor(
     /** Only a task may use it directly. */
@@ -75,7 +76,7 @@ export class Pipeline {
   }
 
   add(unit: Unit): void {
-    unit.sequence = ++this.lastSequence;
+    unit.sequence = this.completions.start();
     const { isIdle } = this;
     const isOnlySlot = unit.groupId !== undefined && unit.commands[0]?.table.slots === 1;
     if (isIdle && isOnlySlot) return this.sendToSlot(unit);
@@ -88,11 +89,22 @@ export class Pipeline {
 
   /** Runs the task after everything earlier has completed, and before anything later. */
   runTask(task: Task): void {
-    this.waiting.push(task);
+    const sequence = this.completions.start();
+    this.waiting.push((end) =>
+      task(() => {
+        this.completions.end(sequence);
+        end();
+      }),
+    );
     this.advance();
   }
 
-  /** Calls `run` when everything submitted so far has completed. */
+  /** Calls `run` when everything submitted so far has completed. Later commands do not wait for it. */
+  whenCompleted(run: () => void): void {
+    this.completions.afterAll(run);
+  }
+
+  /** Like `whenCompleted`, but nothing later is sent before `run` is called. */
   afterPendingRequests(run: () => void): void {
     if (this.isIdle) return run();
     this.runTask((end) => {
@@ -212,7 +224,7 @@ export class Pipeline {
 
   private sendToSlot(unit: Unit): void {
     const groupId = unit.groupId!;
-    if (this.hasFailedSlot(unit)) return unit.done(NO_LEADER);
+    if (this.hasFailedSlot(unit)) return this.reply(unit, NO_LEADER);
     this.inFlight++;
     this.groupId = groupId;
     const request = slotRequestOf(unit, this.client, (outcome) => this.onSlotOutcome(unit, outcome));
@@ -258,7 +270,7 @@ export class Pipeline {
     // If this node does not know the new layout yet, it must not send them again at once.
     this.startTask((end) => {
       this.moved = [];
-      for (const unit of overtaken) unit.done(NO_LEADER);
+      for (const unit of overtaken) this.reply(unit, NO_LEADER);
       if (isSameLayout) this.router.env.after(REROUTE_PAUSE_MS, end);
       else queueMicrotask(end);
     });
@@ -272,13 +284,18 @@ export class Pipeline {
   private complete(unit: Unit, outcome: RouteOutcome, groupId = unit.groupId): void {
     if (outcome.kind === 'rejected') this.onRejected(unit, outcome, groupId);
     else this.executedSequence = Math.max(this.executedSequence, unit.sequence);
+    this.reply(unit, outcome);
+  }
+
+  private reply(unit: Unit, outcome: RouteOutcome): void {
     unit.done(outcome);
+    this.completions.end(unit.sequence);
   }
 
   private onRejected({ sequence }: Unit, { reason }: Rejection, groupId: number | undefined): void {
     if (reason !== 'noLeader' && reason !== 'timeout' && reason !== 'moved') return;
     if (sequence > this.impatientUpTo) {
-      this.impatientUpTo = this.lastSequence;
+      this.impatientUpTo = this.completions.lastSequence;
       this.leaderlessSlots = undefined;
     }
     // A timeout may be due to one locked key.

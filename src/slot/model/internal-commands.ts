@@ -79,7 +79,7 @@ export interface FetchCommand {
 export type TxnLogCommand =
   | PartCommand
   | ResolveCommand
-  /** Replies with one of `PART_STATES`. It revokes the grant, so a transaction that has no part here never will. */
+  /** Replies with one of `PART_STATES`. It is logged after the grant has ended, so a transaction that has no part here never will. */
   | { readonly kind: 'inquire'; readonly txnId: string }
   /** Deletes the records of committed transactions that all slots have resolved. */
   | { readonly kind: 'forgetParts'; readonly txnIds: readonly string[] };

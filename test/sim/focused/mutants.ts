@@ -2,7 +2,7 @@
 
 /** The names of the mutants, by scenario. Mutants that are not listed here run in random scenarios. */
 export const MUTANTS_BY_SCENARIO: Readonly<Record<string, readonly string[]>> = {
-  contention: ['read-before-unlock-applied', 'reads-ignore-locks', 'stale-rows-after-relock'],
+  contention: ['read-before-unlock-applied', 'reads-ignore-locks', 'part-locks-nothing'],
   'txn-failover': ['new-leader-ignores-pending-locks', 'txn-record-deleted-early', 'write-set-applied-twice'],
   'late-write-set': ['locked-key-expires', 'read-sees-partial-txn'],
   'cold-read': ['held-write-bypasses-lock'],
