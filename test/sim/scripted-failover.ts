@@ -17,6 +17,7 @@ export function withScriptedFailover(
     raft: timing,
     ...scenario
   }: Partial<Scenario> & {
+    readonly featureLevel?: number;
     readonly slot?: Partial<SlotSettings>;
     readonly raft?: Partial<SlotSettings['raft']>;
   },
@@ -90,6 +91,15 @@ export class ScriptedFailover {
   async lead(machine: number): Promise<void> {
     await this.settle();
     for (const slot of this.leaders) slot.transferLeadershipTo(this.nodeId(machine));
+    await this.pass(100);
+    await this.settle();
+  }
+
+  /** Makes the machines the leaders of the first slots, in order. */
+  async placeLeaders(machines: readonly number[]): Promise<void> {
+    await this.settle();
+    const { leaders } = this;
+    for (const [at, machine] of machines.entries()) leaders[at]!.transferLeadershipTo(this.nodeId(machine));
     await this.pass(100);
     await this.settle();
   }

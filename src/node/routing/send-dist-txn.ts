@@ -41,6 +41,8 @@ export async function sendDistTxn(
   const deadlineMs = env.cachedMonotonicMs() + settings.noLeaderTimeoutMs;
   const commands = units.length === 1 ? units[0]!.commands : units.flatMap((unit) => unit.commands);
   const kind = units.some((unit) => unit.kind === 'write') ? 'write' : 'read';
+  // `unitSizes` also tells the anchor's node that it must track the keys.
+  const isTracking = queue.onUntrackedReads !== undefined;
   for (;;) {
     const { layout, featureLevel } = node.topology();
     const hasParts = featureLevel >= PARTS_LEVEL;
@@ -49,7 +51,8 @@ export async function sendDistTxn(
       kind: 'distTxn',
       watched: units[0]!.watched,
       commands: commands.map((command) => toTableCommand(command, client, hasParts)),
-      ...(hasParts && units.length > 1 && { unitSizes: units.map((unit) => unit.commands.length) }),
+      ...(hasParts &&
+        (units.length > 1 || isTracking) && { unitSizes: units.map((unit) => unit.commands.length) }),
     };
     const anchor = chooseAnchor(queue.router, commands, distTxn);
     const outcome = patience.waitsForLeader(anchor)
