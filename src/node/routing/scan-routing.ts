@@ -141,7 +141,7 @@ function hasNoKeys(reply: Reply): boolean {
   return keys?.kind === 'array' && keys.items.length === 0;
 }
 
-const EMPTY_FINAL_REPLY = array([END_CURSOR, EMPTY_ARRAY]);
+const EMPTY_FINAL_REPLY = array([bulk('0'), EMPTY_ARRAY]);
 /** Maximum number of empty slots that one SCAN call visits before it returns no keys. */
 const EMPTY_SLOTS_MAX = 64;
 
