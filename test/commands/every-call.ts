@@ -214,7 +214,8 @@ export class CommandProbe {
   private get extraReplies(): number {
     const { call, mode, lines, replies } = this;
     const reply = replies[mode.after.length === 0 ? mode.before.length : lines.length - 1];
-    const isDone = reply !== undefined && reply.kind !== 'error';
+    const result = mode.after.length > 0 && reply?.kind === 'array' ? reply.items[0] : reply;
+    const isDone = result !== undefined && result.kind !== 'error';
     return isDone && call.spec.name.endsWith('subscribe') ? Math.max(0, call.argv.length - 2) : 0;
   }
 }

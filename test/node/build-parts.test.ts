@@ -37,7 +37,8 @@ const WRITES = `
   .split(',')
   .map((line) => line.trim());
 
-const parse = (lines: readonly string[]) => lines.map((line) => line.split(' ').map((arg) => Buffer.from(arg)));
+const parse = (lines: readonly string[]) =>
+  lines.map((line) => line.split(' ').map((arg) => Buffer.from(arg)));
 const repeat = (count: number, item: (at: number) => string): string =>
   Array.from({ length: count }, (_, at) => item(at + 1)).join(' ');
 const MANY = repeat(600, (at) => `many${at} ${at}`);
@@ -82,7 +83,8 @@ async function commit(
   ];
   // The entries are later than the transaction, whose time its effects must use.
   const header = { featureLevel: FEATURE_LEVEL, timeMs: NOW_MS + 7, seedHigh: 3, seedLow: 4 };
-  for (const command of commands) await slot.apply(encodeEntry({ ...header, bodies: [internalBatch(command)] }));
+  for (const command of commands)
+    await slot.apply(encodeEntry({ ...header, bodies: [internalBatch(command)] }));
   return { replies, changes };
 }
 

@@ -115,7 +115,13 @@ test('a caller can wait for the earlier commands without delaying the later ones
   }
   await send(harness, 'SET a 3');
   for (const at of [1, 0, 2]) harness.done(harness.sent[at]!);
-  assert.deepEqual(harness.replies, ['SET a 2 -> ok', 'SET a 1 -> ok', 'after 1', 'after 2', 'SET a 3 -> ok']);
+  assert.deepEqual(harness.replies, [
+    'SET a 2 -> ok',
+    'SET a 1 -> ok',
+    'after 1',
+    'after 2',
+    'SET a 3 -> ok',
+  ]);
 });
 
 test('a read is served at once only if nothing is pending in any slot', async () => {

@@ -32,8 +32,7 @@ test('a read of several slots that cannot be rerouted in time does not run behin
   const { routing } = harness;
   const serve = routing.onLocal!;
   routing.onLocal = (call) => {
-    if (call.request.kind === 'write') routing.onLocal = serve;
-    if (call.commandText !== 'MGET a') return serve(call);
+    if (!call.commandText.includes('MGET')) return serve(call);
     harness.publish(2, [table(0, 'default', 2)]);
     call.request.done({ kind: 'rejected', reason: 'moved' });
   };

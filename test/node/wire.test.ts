@@ -176,7 +176,8 @@ test('watched keys and cross-slot transactions use the wire format of the releas
     ],
   ];
   for (const [payload, lines] of cases) {
-    const written = encodePayload(payload);
+    // An internal command keeps its encoding.
+    const written = encodePayload({ ...payload });
     assert.deepEqual(
       written.map((argv) => argv.join(' ')),
       lines,

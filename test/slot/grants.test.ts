@@ -73,7 +73,10 @@ class GrantHarness {
   appendEntry(): void {
     const { slot } = this.leader;
     const header = { featureLevel: FEATURE_LEVEL, timeMs: slot.clock.nextStamp(), seedHigh: 0, seedLow: 0 };
-    assert.equal(slot.raft.propose(encodeEntry({ ...header, bodies: [] }), this.group.nowMs).kind, 'accepted');
+    assert.equal(
+      slot.raft.propose(encodeEntry({ ...header, bodies: [] }), this.group.nowMs).kind,
+      'accepted',
+    );
     slot.wakeToPropose();
   }
 
@@ -166,7 +169,10 @@ test('an entry revokes the grant, and its part is then rejected', async () => {
   slot.appendEntry();
   await slot.group.settle();
   assert.equal(slot.grantee, undefined);
-  assert.deepEqual(await slot.run(slot.part('txn'), 'get k'), ['step part txn -> timeout', 'get k -> (none)']);
+  assert.deepEqual(await slot.run(slot.part('txn'), 'get k'), [
+    'step part txn -> timeout',
+    'get k -> (none)',
+  ]);
 });
 
 test('a leader that steps down revokes the grant, and rejects those who wait for it', async () => {
@@ -186,7 +192,13 @@ test("another node's grant lasts while that node uses it, and is revoked when it
   await slot.request('local');
   for (let round = 0; round < 4; round++) {
     await slot.group.clock.pass(GRANT_IDLE_MS_MAX / 2);
-    slot.group.submit(slot.leader, 'read', { kind: 'fetch', txnId: 'remote', heads: [], keys: [], pages: [] });
+    slot.group.submit(slot.leader, 'read', {
+      kind: 'fetch',
+      txnId: 'remote',
+      heads: [],
+      keys: [],
+      pages: [],
+    });
   }
   assert.equal(slot.grantee, 'remote');
   await slot.group.clock.pass(3 * GRANT_IDLE_MS_MAX);
@@ -205,7 +217,10 @@ test('a node that is down loses its grant and its requests', async () => {
 test("a part is rejected under another transaction's grant", async () => {
   const slot = await GrantHarness.create();
   await slot.request('holder');
-  assert.deepEqual([await slot.run(slot.part('other')), slot.grantee], [['step part other -> timeout'], 'holder']);
+  assert.deepEqual(
+    [await slot.run(slot.part('other')), slot.grantee],
+    [['step part other -> timeout'], 'holder'],
+  );
 });
 
 test('a part is rejected if an entry that is not applied yet has followed its grant', async () => {
@@ -222,7 +237,10 @@ test('an inquiry is answered only after the grant has ended, so its answer is fi
   await slot.request('late');
   assert.deepEqual(await slot.run({ kind: 'inquire', txnId: 'late' }), []);
   await slot.release('late');
-  assert.deepEqual(await slot.run(slot.part('late', TWO_SLOTS)), ['step inquire late -> 0', 'step part late -> timeout']);
+  assert.deepEqual(await slot.run(slot.part('late', TWO_SLOTS)), [
+    'step inquire late -> 0',
+    'step part late -> timeout',
+  ]);
   await slot.request('txn');
   const replies = await slot.run({ kind: 'inquire', txnId: 'txn' }, slot.part('txn', TWO_SLOTS));
   assert.deepEqual(replies.sort(), ['step inquire txn -> 1', 'step part txn -> OK']);

@@ -139,7 +139,7 @@ test('rejects unknown and incomplete internal commands', async () => {
       try {
         const body = bodyFromCommands('pipelined', written);
         assert.equal(body.kind, 'step');
-        assert.deepEqual(bodyFromCommands('pipelined', bodyToCommands(body)), body);
+        assert.deepEqual(bodyFromCommands('pipelined', bodyToCommands({ ...body })), body);
       } catch (thrown) {
         assert.ok(thrown instanceof FormatError, String(thrown));
       }
