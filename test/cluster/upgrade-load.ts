@@ -124,7 +124,8 @@ const OPERATIONS: Readonly<Record<string, (id: number, tag: string) => Operation
     before: [['MULTI'], ['KEYS', `multi${id}:*`], words(`SET listed${id}:${tag} 1`)],
     write: ['EXEC'],
     read: words(`EXISTS listed${id}:${tag}`),
-    check: (found, { reply }) => assert.deepEqual([found, (reply as string[][])[0]!.toSorted()], [1, spread(`multi${id}`).toSorted()]),
+    check: (found, { reply }) =>
+      assert.deepEqual([found, (reply as string[][])[0]!.toSorted()], [1, spread(`multi${id}`).toSorted()]),
   }),
   json: (id, tag) => ({
     write: ['JSON.SET', `json:${tag}`, `$.n${id}`, JSON.stringify({ root: Math.sqrt(id), text: `ü${id}` })],

@@ -140,7 +140,10 @@ test('a cluster with a separate PM process is upgraded node by node', async (con
 
 test('the transactions that were open when the previous release was killed are finished', async (context) => {
   if (released === undefined) return context.skip(NO_RELEASES);
-  const cluster = await TalusCluster.start({ program: released.program, args: ['--slots', `${SLOTS}`, '--manager'] });
+  const cluster = await TalusCluster.start({
+    program: released.program,
+    args: ['--slots', `${SLOTS}`, '--manager'],
+  });
   context.after(() => cluster.stop());
   const keysOf = (writer: number): string[] => TAGS.map((tag) => `count${writer}:${tag}`);
   const increment = (client: RespClient, writer: number): Promise<unknown[]> => {
@@ -168,9 +171,14 @@ test('the transactions that were open when the previous release was killed are f
   const client = await cluster.connect();
   context.after(() => client.close());
   for (const [writer, count] of acknowledged.entries()) {
-    const found = await retry(async () => ((await client.query('MGET', ...keysOf(writer))) as string[]).map(Number));
+    const found = await retry(async () =>
+      ((await client.query('MGET', ...keysOf(writer))) as string[]).map(Number),
+    );
     assert.ok(found[0] === count || found[0] === count + 1, `${found} after ${count} transactions`);
-    assert.deepEqual((await increment(client, writer)).at(-1), TAGS.map(() => found[0]! + 1));
+    assert.deepEqual(
+      (await increment(client, writer)).at(-1),
+      TAGS.map(() => found[0]! + 1),
+    );
   }
   await assertReplicasEqual(cluster);
 });

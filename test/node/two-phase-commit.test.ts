@@ -50,7 +50,11 @@ class Slots {
   begin(previous?: LockedSlots): LockedSlots {
     const node = {
       ...{ env: new VirtualClock().env(1).env, router: { settings: { requestTimeoutMs: 1000 } } },
-      ...{ fetchBytesMax: 1 << 20, nextTxnId: () => `x.${++this.lastNumber}`, publishedTopology: () => topology },
+      ...{
+        fetchBytesMax: 1 << 20,
+        nextTxnId: () => `x.${++this.lastNumber}`,
+        publishedTopology: () => topology,
+      },
     } as unknown as TxnNode;
     const anchor = {
       ...{ descriptor: { groupId: COORDINATOR, tableId: 0 }, clock: { nowMs: () => 1 } },
@@ -70,7 +74,8 @@ class Slots {
     const slot = groupId === COORDINATOR ? 'coordinator' : 'other';
     const request = [slot, command.kind, ...keys, ...notes].filter(Boolean).join(' ');
     this.requests.push(request);
-    const items = command.kind === 'listKeys' ? [bulk(Buffer.from('version')), integer(3), NULL] : keys.map(() => NULL);
+    const items =
+      command.kind === 'listKeys' ? [bulk(Buffer.from('version')), integer(3), NULL] : keys.map(() => NULL);
     const hasItems = command.kind === 'lock' || command.kind === 'listKeys';
     done(this.outcomeOf(request) ?? { kind: 'done', replies: [hasItems ? array(items) : OK] });
   }
@@ -78,7 +83,15 @@ class Slots {
 
 function deletion(groupId: number, key: Buffer): Part {
   const writeSet = encodeWriteSet({ records: new Map([[`${key}`, undefined]]), generations: [] }, 100)!;
-  const changes = { timeMs: 1, clears: false, writeSet, effects: [], readKeys: [], internals: [], notices: [] };
+  const changes = {
+    timeMs: 1,
+    clears: false,
+    writeSet,
+    effects: [],
+    readKeys: [],
+    internals: [],
+    notices: [],
+  };
   return { groupId, changes, receipts: [] };
 }
 
@@ -101,7 +114,8 @@ test('after a conflict, the next attempt waits for all known keys in the order o
   const slots = new Slots(context);
   const first = await joined(slots);
   assert.deepEqual([...slots.inProgress], [`${COORDINATOR}.${TERM}.x.1`]);
-  slots.outcomeOf = (request) => (request === 'other lock c' ? { kind: 'rejected', reason: 'busy' } : undefined);
+  slots.outcomeOf = (request) =>
+    request === 'other lock c' ? { kind: 'rejected', reason: 'busy' } : undefined;
   await assert.rejects(first.find(OTHER)!.load([{ kind: 'record', key: C }]), AttemptLost);
   first.release();
   assert.equal(slots.inProgress.size, 0);
@@ -149,7 +163,12 @@ test('a slot checks an expiring watched key again before the commit', async (con
   // The key expires on the clock of its own slot only.
   slots.outcomeOf = () => ({ kind: 'rejected', reason: 'watchConflict' });
   assert.deepEqual(await attempt.commit([deletion(COORDINATOR, A)]), ABORTED);
-  assert.deepEqual(slots.requests, ['other lock c watched', 'other lock watched', 'coordinator finish', 'other finish']);
+  assert.deepEqual(slots.requests, [
+    'other lock c watched',
+    'other lock watched',
+    'coordinator finish',
+    'other finish',
+  ]);
 });
 
 test('a transaction that has counted a slot does not commit if the slot has changed', async (context) => {
@@ -159,7 +178,12 @@ test('a transaction that has counted a slot does not commit if the slot has chan
   assert.equal(attempt.find(OTHER)!.keyCount, 3);
   slots.outcomeOf = () => ({ kind: 'done', replies: [error('TRYAGAIN')] });
   assert.deepEqual(await attempt.commit([deletion(COORDINATOR, A)]), ABORTED);
-  assert.deepEqual(slots.requests, ['other listKeys', 'other compareSlot', 'coordinator finish', 'other finish']);
+  assert.deepEqual(slots.requests, [
+    'other listKeys',
+    'other compareSlot',
+    'coordinator finish',
+    'other finish',
+  ]);
 });
 
 test('the commit resolver stops retrying once it no longer leads the coordinator', async () => {
@@ -191,7 +215,14 @@ test('an orphan lock is released if its coordinator slot is being merged away', 
   const replica = (groupId: number, lockHolders: readonly string[], isMergingAway: boolean): unknown => ({
     ...{ isLeader: true, raft: { term: 1 }, applier: { settledTerm: 1 }, descriptor: { groupId } },
     state: {
-      ...{ ownership: { isMergingAway }, internal: { namesWithPrefix: () => [], get: (name: string) => lockHolders.map(lockRecordName).includes(name) ? Buffer.alloc(1) : undefined } },
+      ...{
+        ownership: { isMergingAway },
+        internal: {
+          namesWithPrefix: () => [],
+          get: (name: string) =>
+            lockHolders.map(lockRecordName).includes(name) ? Buffer.alloc(1) : undefined,
+        },
+      },
       locks: { lockHolders, hasLockHolder: (unit: string) => lockHolders.includes(unit) },
     },
   });

@@ -24,7 +24,9 @@ function withMixedCluster(body: (cluster: ScriptedFailover) => Promise<void>): P
 }
 
 function hasOpenTxn({ leaders }: ScriptedFailover): boolean {
-  return leaders.some(({ state }) => !state.locks.hasNoLockHolders || listTxnRecords(state.internal).length > 0);
+  return leaders.some(
+    ({ state }) => !state.locks.hasNoLockHolders || listTxnRecords(state.internal).length > 0,
+  );
 }
 
 test('every kind of transaction runs without grants', (context) =>
@@ -32,7 +34,12 @@ test('every kind of transaction runs without grants', (context) =>
     const grants = context.mock.method(Grants.prototype, 'request');
     const client = cluster.connect(3);
     const exec = async (...commands: string[]) => (await client.run('MULTI', ...commands, 'EXEC')).at(-1);
-    assert.deepEqual(await client.run('MSET a 1 b 2', 'INCR a', 'INCR b', 'MGET a b'), ['OK', 2, 3, ['2', '3']]);
+    assert.deepEqual(await client.run('MSET a 1 b 2', 'INCR a', 'INCR b', 'MGET a b'), [
+      'OK',
+      2,
+      3,
+      ['2', '3'],
+    ]);
     assert.deepEqual(await client.run("EVAL return(redis.call('INCRBY','a',redis.call('GET','b'))) 0"), [5]);
     const items = Array.from({ length: 2000 }, (_, at) => `item${at}`);
     assert.deepEqual(await client.run('DEL a', `RPUSH a ${items.join(' ')}`), [1, 2000]);
@@ -77,7 +84,11 @@ test('a transaction that is open when all nodes are killed is finished at the ne
       for (const machine of sim.machines) sim.stopMachine(machine, 'kill');
       raiseLevel(sim);
       for (const machine of sim.machines) machine.boot();
-      await sim.wait('the new level', WAIT_MS_MAX, () => sim.placement.topology?.featureLevel === FEATURE_LEVEL);
+      await sim.wait(
+        'the new level',
+        WAIT_MS_MAX,
+        () => sim.placement.topology?.featureLevel === FEATURE_LEVEL,
+      );
       await cluster.settle();
       await sim.wait('the transaction to end', WAIT_MS_MAX, () => !hasOpenTxn(cluster));
       const [[a, b]] = (await cluster.connect(3).run('MGET a b')) as [[string, string]];
