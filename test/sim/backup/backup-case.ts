@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { Inventory } from '../../../src/backup/restore/inventory.js';
 import type { RestoreTarget } from '../../../src/backup/restore/selection.js';
+import { FEATURE_LEVEL } from '../../../src/cluster/features.js';
 import { show } from '../../commands/harness.js';
 import { Client } from '../../everything/client.js';
 import type { Target } from '../../everything/target.js';
@@ -94,10 +95,11 @@ export interface CaseOptions extends Partial<Omit<Scenario, 'node'>> {
   readonly seed?: number;
   /** How much log a node keeps. */
   readonly logBytes?: number;
+  readonly featureLevel?: number;
 }
 
 export async function backupCase(
-  { seed = 1, logBytes = 2 ** 30, ...cluster }: CaseOptions,
+  { seed = 1, logBytes = 2 ** 30, featureLevel = FEATURE_LEVEL, ...cluster }: CaseOptions,
   body: (run: BackupCase) => Promise<void>,
 ): Promise<void> {
   const scenario = focusedSettings({
@@ -112,6 +114,7 @@ export async function backupCase(
     raft: { quiesceAfterMs: 500 },
   });
   await runSimulation({ seed, scenario }, async (sim) => {
+    sim.placement.nodeFeatureLevel = featureLevel;
     await sim.start();
     await sim.scheduler.settle(body(new BackupCase(sim)), RUN_US_MAX, 'the scenario');
     return 0;

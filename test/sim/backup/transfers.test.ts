@@ -4,3 +4,6 @@ import { checkTransfers } from './transfers.js';
 
 for (const seed of [1, 2])
   test(`no restore has a part of a transaction (seed ${seed})`, () => checkTransfers(seed));
+
+for (const seed of [1, 2])
+  test(`no restore has a part of a two-phase commit (seed ${seed})`, () => checkTransfers(seed, true));

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { Client } from '../../everything/client.js';
 import { oneIn, times } from '../../everything/plan.js';
+import { PREVIOUS_LEVEL, raiseLevel } from '../mixed-cluster.js';
 import { pick } from '../scenario.js';
 import { type BackupCase, backupCase } from './backup-case.js';
 
@@ -13,8 +14,10 @@ const DATABASES = ['default', '1'];
 const EVENTS = 4;
 const RESTORES = 12;
 
-export function checkTransfers(seed: number): Promise<void> {
-  return backupCase({ seed, slots: 4, wallOffsetMsMax: seed % 3 === 0 ? 0 : 300 }, async (run) => {
+/** With `upgrades`, the logs start with two-phase commits and continue with parts. */
+export function checkTransfers(seed: number, upgrades = seed % 5 === 0): Promise<void> {
+  const options = { seed, slots: 4, wallOffsetMsMax: seed % 3 === 0 ? 0 : 300 };
+  return backupCase({ ...options, ...(upgrades && { featureLevel: PREVIOUS_LEVEL }) }, async (run) => {
     const random = run.sim.rng(82);
     // In half of the runs, some transactions are decided by a table that is not backed up.
     const tables = DATABASES.slice(0, 1 + (seed % 2));
@@ -31,6 +34,10 @@ export function checkTransfers(seed: number): Promise<void> {
         () => run.target.kill(1 + random.below(3)),
       ])();
       await run.target.sleep(500);
+    }
+    if (upgrades) {
+      raiseLevel(run.sim);
+      await run.target.sleep(1500);
     }
     const count = run.results.length;
     await run.until(() => run.results.length > count);
