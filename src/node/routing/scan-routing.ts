@@ -21,11 +21,8 @@ import {
   type Interval,
   intersectIntervals,
   isBefore,
-  isByName,
   isEmptyInterval,
-  isWithin,
   type Position,
-  positionOfKey,
 } from '../../slot/model/position.js';
 import {
   groupIdAt,
