@@ -31,6 +31,7 @@ import { Promotions } from './promotions.js';
 import { Reads } from './reads.js';
 import type { Reporter } from './reporter.js';
 import { SlotTime, type TrueTime } from './slot-time.js';
+import { resetTxnBatches } from './txn-batches.js';
 
 export interface InvariantDeps {
   readonly codec: RaftCodec;
@@ -73,6 +74,7 @@ export class Invariants {
 
   constructor(private readonly deps: InvariantDeps) {
     const { reporter, settings, disks } = deps;
+    resetTxnBatches();
     this.ledger = new Ledger(reporter);
     this.elections = new Elections(reporter);
     this.leases = new Leases(reporter);

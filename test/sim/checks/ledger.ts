@@ -7,24 +7,14 @@
  *
  * A transaction logs only its final changes, so its writes count as logged once all the parts of its batch are.
  */
-import { TxnQueue } from '../../../src/node/txn/txn-queue.js';
 import type { InternalCommand } from '../../../src/slot/model/internal-commands.js';
 import type { CommandEntry } from '../../../src/slot/model/log-entry.js';
 import type { Outcome } from '../history.js';
 import type { Reporter } from './reporter.js';
+import { batchOfStep, hasRunWithoutEffect } from './txn-batches.js';
 
 /** Matches the values that `Workload` generates: a session name, a dot or dash, and a number. */
 const UNIQUE_VALUE = /^c\d+s\d+[.-]\d+/;
-
-/** The values of each batch that has begun to commit, by its id. */
-const batches = new Map<string, readonly string[]>();
-const commitBatch = TxnQueue.prototype['commit'];
-TxnQueue.prototype['commit'] = function (results, execution, slots) {
-  const commands = results.flatMap(({ txn, replies }) => txn.units.flat().slice(0, replies.length));
-  const values = commands.flatMap(({ argv }) => [...uniqueValuesOf(argv.map(latin1))]);
-  if (values.length > 0 && 'id' in slots) batches.set(String(slots.id), values);
-  commitBatch.call(this, results, execution, slots);
-};
 
 export class Ledger {
   private readonly partCounts = new Map<string, number>();
@@ -44,13 +34,13 @@ export class Ledger {
   }
 
   private stepApplied(command: InternalCommand): void {
-    if (command.kind !== 'part' && command.kind !== 'commit') return;
-    const { txnId } = command;
-    const count = (this.partCounts.get(txnId) ?? 0) + 1;
-    this.partCounts.set(txnId, count);
-    if (command.kind === 'part' && count < command.groupIds.length) return;
-    for (const value of new Set(batches.get(txnId))) this.recordLogged(value);
-    batches.delete(txnId);
+    const batch = batchOfStep(command);
+    if (batch === undefined) return;
+    const count = (this.partCounts.get(batch.txnId) ?? 0) + 1;
+    this.partCounts.set(batch.txnId, count);
+    if (count !== batch.partCount) return;
+    for (const value of new Set(batch.commands.flatMap((words) => [...uniqueValuesOf(words)])))
+      this.recordLogged(value);
   }
 
   /** Called when a client learns the outcome of a command. */
@@ -60,7 +50,7 @@ export class Ledger {
       const logged = this.logged.has(value);
       if (outcome === 'refused') this.rejected.add(value);
       if (outcome === 'refused' && logged) this.reporter.fail(`${value} was rejected, but is in the log`);
-      if (outcome === 'done' && !logged)
+      if (outcome === 'done' && !logged && !hasRunWithoutEffect(argv))
         this.reporter.fail(`${value} was acknowledged, but is not in the log`);
     }
   }

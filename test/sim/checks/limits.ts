@@ -42,7 +42,7 @@ export class Limits {
       tailBytes(slot),
       memoryMax + this.replayedBytes(slot),
     );
-    // Commands that release transaction locks are admitted beyond the limit, because they unblock other
+    // Commands that release a transaction's locks or grant are admitted beyond the limit, because they unblock other
     // requests.
     const { outstanding } = slot.requests;
     if (outstanding > outstandingRequestsMax)
@@ -50,7 +50,10 @@ export class Limits {
         slot,
         'requests',
         outstanding,
-        outstandingRequestsMax + slot.state.locks.releasing.size + formerReleases(slot),
+        outstandingRequestsMax +
+          slot.state.locks.releasing.size +
+          formerReleases(slot) +
+          granteeRequests(slot),
       );
     // An async group also queues entries that are written but not committed.
     const queueCount = slot.descriptor.isAsync ? 2 : 1;
@@ -93,4 +96,13 @@ function formerReleases(slot: NodeSlot): number {
       ({ state, request: { body } }) =>
         state === 'logged' && body.kind === 'step' && releasedTxnId(body.command),
     ).length;
+}
+
+/** Counts the pending parts, each of which has released a grant, and the read of the present grantee. */
+function granteeRequests({ requests, state }: NodeSlot): number {
+  const writes = [...requests['logged'].flatMap(({ writes }) => writes), ...requests['queued']];
+  const parts = writes.filter(
+    ({ request: { body } }) => body.kind === 'step' && body.command.kind === 'part',
+  );
+  return parts.length + Number(state.locks.grantee !== undefined);
 }

@@ -17,6 +17,7 @@ import { parseUniqueValue } from '../async-workload.js';
 import type { Outcome } from '../history.js';
 import { raftState } from './peek.js';
 import type { Reporter } from './reporter.js';
+import { batchOfStep } from './txn-batches.js';
 
 /** The values that the leader of one term of a group logged, by index. */
 interface Leadership {
@@ -45,6 +46,10 @@ export class LostWrites {
   private readonly leaderships = new Map<string, Leadership>();
   private readonly acknowledged = new Set<string>();
   private readonly rejected = new Set<string>();
+  /** The groups whose leader has logged its part of a transaction, by the transaction's id. */
+  private readonly groupsWithPart = new Map<string, Set<number>>();
+  /** The values of transactions on several slots, once each leader has logged its part. */
+  private readonly loggedInParts = new Set<string>();
   private readonly seen = new WeakMap<NodeSlot, ReplicaState>();
   private readonly losses = new Map<number, Losses>();
 
@@ -89,7 +94,7 @@ export class LostWrites {
 
   /** Checks the acknowledged writes at the end of a run, when nothing more can be committed. */
   checkLosses(): void {
-    const left = new Set(this.acknowledged);
+    const left = this.acknowledged.difference(this.loggedInParts);
     for (const [groupAndTerm, { values }] of this.leaderships) {
       const [groupId, term] = groupAndTerm.split('/').map(Number) as [number, number];
       let lostFrom: number | undefined;
@@ -141,8 +146,13 @@ export class LostWrites {
       this.leaderships.set(`${groupId}/${term}`, leadership);
     }
     for (const entry of log.uncommitted()) {
-      if (entry.term === term && entry.kind === 'command')
-        leadership.values.set(entry.index, valuesOf(entry));
+      if (entry.term !== term || entry.kind !== 'command') continue;
+      leadership.values.set(entry.index, valuesOf(entry));
+      for (const { txnId, commands, partCount } of batchesOf(entry)) {
+        const groups = this.groupsWithPart.getOrInsert(txnId, new Set()).add(groupId);
+        if (partCount > 1 && groups.size === partCount)
+          for (const value of valuesIn(commands)) this.loggedInParts.add(value);
+      }
     }
   }
 
@@ -171,7 +181,17 @@ function commandsOf({ data }: Entry): readonly (readonly Buffer[])[] {
 }
 
 function valuesOf(entry: Entry): readonly string[] {
-  return commandsOf(entry).flatMap((argv) =>
-    argv.slice(1).flatMap((each) => parseUniqueValue(each.toString('latin1')) ?? []),
+  const commands = commandsOf(entry).map((argv) => argv.map((word) => word.toString('latin1')));
+  const batched = batchesOf(entry).flatMap(({ commands, partCount }) => (partCount === 1 ? commands : []));
+  return valuesIn([...commands, ...batched]);
+}
+
+function batchesOf({ data }: Entry): readonly NonNullable<ReturnType<typeof batchOfStep>>[] {
+  return decodeEntry(data).bodies.flatMap(
+    (body) => (body.kind === 'step' && batchOfStep(body.command)) || [],
   );
+}
+
+function valuesIn(commands: readonly (readonly string[])[]): readonly string[] {
+  return commands.flatMap((words) => words.slice(1).flatMap((word) => parseUniqueValue(word) ?? []));
 }
