@@ -245,10 +245,10 @@ for (const slow of [0, 1])
         slot.execute = (request, ...rest) => {
           const command = isDelaying && request.body.kind === 'step' ? request.body.command : undefined;
           const { groupId } = slot.descriptor;
-          if (command?.kind === 'part' && groupId === second) return slot.admission.lockQueue.grants.release(command.txnId);
+          if (command?.kind === 'part' && groupId === second)
+            return slot.admission.lockQueue.grants.release(command.txnId);
           if (command?.kind !== 'resolve') execute(request, ...rest);
-          else if (groupId === slowId)
-            delayed.push(() => execute(request, ...rest));
+          else if (groupId === slowId) delayed.push(() => execute(request, ...rest));
           else if (command.commits) execute(request, ...rest);
           else request.done({ kind: 'unknown' });
         };
