@@ -46,12 +46,12 @@ import { LeaderCache } from './routing/leader-cache.js';
 import { Router } from './routing/router.js';
 import { SessionQueue } from './routing/session-queue.js';
 import type { NodeObserver, NodeRuntime } from './runtime.js';
-import { LongScripts } from './scripts/long-scripts.js';
 import { IndexMaintenance } from './search/index-maintenance.js';
 import { Tracer } from './stats/tracer.js';
 import { Store, type StoreHooks } from './store.js';
 import { memberNodeIds } from './topology/members.js';
 import type { TopologyView } from './topology/topology-view.js';
+import { LongScripts } from './txn/long-scripts.js';
 import { Transactions } from './txn/transactions.js';
 
 /** A part of a node. It implements only the methods that it needs. */

@@ -7,7 +7,7 @@ import {
   encodeReplyMessage,
   encodeRequest,
 } from '../../src/node/routing/wire.js';
-import { decodeScriptMessage, encodeScriptMessage } from '../../src/node/scripts/messages.js';
+import { decodeScriptMessage, encodeScriptMessage } from '../../src/node/txn/script-messages.js';
 import { integer } from '../../src/resp/reply.js';
 import { decodeClockMessage, encodeClockMessage } from '../../src/rpc/codec/clock-codec.js';
 import { decodeHeartbeat, encodeHeartbeat } from '../../src/rpc/codec/heartbeat-codec.js';

@@ -219,8 +219,8 @@ const SCAN_ALL = `EVAL 'local cursor, keys = "0", {}
   until cursor == "0"
   table.sort(keys)
   return keys' 0`;
-/** Exceeding the step limit rolls back a write that a scan has already seen. */
-const ROLLED_BACK = `EVAL 'redis.call("SET", ARGV[1], 1) redis.call("SCAN", 0) while true do end' 0`;
+/** Exceeding the memory limit rolls back a write that a scan has already seen. */
+const ROLLED_BACK = `EVAL 'redis.call("SET", ARGV[1], 1) redis.call("SCAN", 0) return ("x"):rep(2 ^ 29)' 0`;
 
 for (const slots of [1, 2])
   test(`scans see the earlier writes of their transaction in ${slots} slots`, () =>

@@ -24,9 +24,9 @@ import { firstWatchedExpiryMs } from '../../slot/requests/watch-check.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { TableCommand, Watched } from '../routing/dist-txn.js';
-import { Interruptible } from '../scripts/interruptible.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { BatchMemory } from './batch-memory.js';
+import { Interruptible } from './interruptible.js';
 import { AttemptLost, Blocked, type Participant, type Participants, Refused } from './participant.js';
 import { slotOfRange, TableFault, TableTxn } from './table-txn.js';
 

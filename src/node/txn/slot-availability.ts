@@ -11,7 +11,7 @@ import type { TxnNode } from './txn-node.js';
 const PATIENCE_MS = { min: 400, max: 3200, resetAfter: 10_000 };
 const PROBE_PAUSE_MS = 20;
 /** A batch loses no time by asking a slot that answers like this. */
-const PROMPT_REFUSALS: ReadonlySet<string> = new Set(['moved', 'scriptBusy', 'functionBusy']);
+const PROMPT_REJECTIONS: ReadonlySet<string> = new Set(['moved', 'scriptBusy', 'functionBusy']);
 
 export class SlotAvailability {
   private readonly down = new Map<number, { isWanted: boolean }>();
@@ -56,7 +56,7 @@ export class SlotAvailability {
       void sendToSlot(queue, groupId, 'write', internalBatch({ kind: 'release', txnId }));
       if (outcome.kind === 'done')
         this.patience = { ms, untilMs: env.monotonicMs() + PATIENCE_MS.resetAfter };
-      if (outcome.kind === 'done' || (outcome.kind === 'rejected' && PROMPT_REFUSALS.has(outcome.reason)))
+      if (outcome.kind === 'done' || (outcome.kind === 'rejected' && PROMPT_REJECTIONS.has(outcome.reason)))
         return;
       await pause(env, PROBE_PAUSE_MS);
     }

@@ -14,12 +14,12 @@ import type { Notice } from '../../slot/model/txn.js';
 import type { BusyReason, PartPosition, RejectionReason } from '../../slot/requests/request.js';
 import { LOG_END } from '../../slot/requests/wait-acks.js';
 import { pushAll } from '../../util/lists.js';
-import type { LongScripts } from '../scripts/long-scripts.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { buildChanges } from './build-parts.js';
 import { commitReplies } from './commit-replies.js';
 import { Execution, type ExecutionDeps } from './execution.js';
 import { NO_KEYS } from './granted-slots.js';
+import type { LongScripts } from './long-scripts.js';
 import {
   AttemptLost,
   Blocked,

@@ -1,4 +1,4 @@
-/** The messages with which nodes coordinate long-running scripts (`node/scripts/long-scripts.ts`). They need feature level 9. */
+/** The messages with which nodes coordinate long-running scripts (`node/txn/long-scripts.ts`). They need feature level 9. */
 import { messageCodec } from '../../cluster/peer-messages.js';
 import { bool, list, oneOf, struct, text, union, type ValueOf, varint } from '../../util/layout.js';
 

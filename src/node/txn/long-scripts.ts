@@ -18,10 +18,10 @@ import type { Replicas } from '../replicas/replicas.js';
 import type { TableCommand } from '../routing/dist-txn.js';
 import type { Router } from '../routing/router.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import type { Execution } from '../txn/execution.js';
-import { AttemptLost, type Participants, Postponed, Refused } from '../txn/participant.js';
-import type { PendingTxn } from '../txn/pending-txn.js';
-import { decodeScriptMessage, encodeScriptMessage, type ScriptMessage } from './messages.js';
+import type { Execution } from './execution.js';
+import { AttemptLost, type Participants, Postponed, Refused } from './participant.js';
+import type { PendingTxn } from './pending-txn.js';
+import { decodeScriptMessage, encodeScriptMessage, type ScriptMessage } from './script-messages.js';
 
 export interface LongScriptsNode {
   readonly nodeId: number;
