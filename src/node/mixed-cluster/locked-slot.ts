@@ -13,7 +13,7 @@ import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import type { RouteOutcome } from '../routing/route.js';
 import { type FetchBudget, FetchedRows, rowOfPage } from '../txn/fetched-rows.js';
 import { AttemptLost, Blocked, type Participant, Refused } from '../txn/participant.js';
-import { ignoreRefusal, ROWS_PER_FETCH_MAX } from '../txn/remote-participant.js';
+import { ignoreRejection, ROWS_PER_FETCH_MAX } from '../txn/remote-participant.js';
 
 const NAMES_PER_FETCH_MIN = 10_000;
 /** A slot cannot be counted while another transaction has locks in it. That one may be waiting for this one in turn. */
@@ -77,7 +77,7 @@ export class LockedSlot extends FetchedRows implements Participant {
     try {
       for (const [at, row] of reply.items.entries()) this.addRecord(exclusive[at]!, row, false);
     } catch (failure) {
-      ignoreRefusal(failure);
+      ignoreRejection(failure);
     }
   }
 

@@ -26,13 +26,13 @@ import {
   type Participants,
   Refused,
 } from './participant.js';
-import { ignoreRefusal, RemoteParticipant, ROWS_PER_FETCH_MAX } from './remote-participant.js';
+import { ignoreRejection, RemoteParticipant, ROWS_PER_FETCH_MAX } from './remote-participant.js';
 import type { SlotAvailability } from './slot-availability.js';
 import type { TxnNode } from './txn-node.js';
 
 export const NO_KEYS: DeclaredKeys = { keys: [], heads: [] };
 
-type Refusal = Extract<RouteOutcome, { kind: 'rejected' }>['reason'];
+type Rejection = Extract<RouteOutcome, { kind: 'rejected' }>['reason'];
 
 export class GrantedSlots implements Participants {
   readonly logsEffects = true;
@@ -70,7 +70,7 @@ export class GrantedSlots implements Participants {
     if (!this.asked.has(groupId)) {
       const slot = this.node.replicas.get(groupId);
       if (slot?.admission.lockQueue.grants.isFree)
-        this.askLocal(slot, false, false, (refusal) => (this.isLost ||= refusal !== undefined));
+        this.askLocal(slot, false, false, (rejection) => (this.isLost ||= rejection !== undefined));
     }
     const participant = this.joined.get(groupId);
     return participant?.slot === undefined || participant.slot.state.locks.grantee === this.id
@@ -106,20 +106,20 @@ export class GrantedSlots implements Participants {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const isAlone = this.asked.size + wanted.length === 1;
     const pending = new Set(wanted.map(([groupId]) => groupId));
-    const settle = (groupId: number, refusal: Refusal | undefined): void => {
+    const settle = (groupId: number, rejection: Rejection | undefined): void => {
       if (!pending.delete(groupId)) return;
-      if (refusal === 'busy' || refusal === 'moved')
-        reject(new AttemptLost(refusal === 'busy' ? groupId : undefined));
-      else if (refusal === 'scriptBusy' || refusal === 'functionBusy') this.busy.set(groupId, refusal);
-      else if (refusal !== undefined && !this.isEnded) this.giveUp(groupId);
+      if (rejection === 'busy' || rejection === 'moved')
+        reject(new AttemptLost(rejection === 'busy' ? groupId : undefined));
+      else if (rejection === 'scriptBusy' || rejection === 'functionBusy') this.busy.set(groupId, rejection);
+      else if (rejection !== undefined && !this.isEnded) this.giveUp(groupId);
       if (pending.size === 0) resolve();
     };
     for (const [groupId, keys] of wanted) {
       const slot = this.node.replicas.get(groupId);
-      if (slot?.isLeader) this.askLocal(slot, isAlone, countsKeys, (refusal) => settle(groupId, refusal));
+      if (slot?.isLeader) this.askLocal(slot, isAlone, countsKeys, (rejection) => settle(groupId, rejection));
       else
         this.askRemote(groupId, keys, isAlone, countsKeys).then(
-          (refusal) => settle(groupId, refusal),
+          (rejection) => settle(groupId, rejection),
           reject,
         );
     }
@@ -136,7 +136,7 @@ export class GrantedSlots implements Participants {
     slot: NodeSlot,
     isAlone: boolean,
     countsKeys: boolean,
-    done: (refusal: Refusal | undefined) => void,
+    done: (rejection: Rejection | undefined) => void,
   ): void {
     const { env, router } = this.node;
     const { groupId } = slot.descriptor;
@@ -145,10 +145,10 @@ export class GrantedSlots implements Participants {
       ...{ txnId: this.id, startedAtMs: this.startedAtMs, isAlone, countsKeys, from: undefined },
       expectedRange: this.topology.expectedRange(groupId),
       deadlineMs: env.cachedMonotonicMs() + router.settings.requestTimeoutMs,
-      done: (refusal) => {
-        if (refusal === undefined) this.joined.set(groupId, new LocalParticipant(slot, false));
-        if (refusal === 'moved') router.node.rangeReported(groupId, slot.state.range, this.topology.epoch);
-        done(refusal);
+      done: (rejection) => {
+        if (rejection === undefined) this.joined.set(groupId, new LocalParticipant(slot, false));
+        if (rejection === 'moved') router.node.rangeReported(groupId, slot.state.range, this.topology.epoch);
+        done(rejection);
       },
     });
   }
@@ -158,7 +158,7 @@ export class GrantedSlots implements Participants {
     wanted: DeclaredKeys,
     isAlone: boolean,
     countsKeys: boolean,
-  ): Promise<Refusal | undefined> {
+  ): Promise<Rejection | undefined> {
     const { id: txnId, startedAtMs } = this;
     this.asked.set(groupId, undefined);
     const keys = wanted.keys.length + wanted.heads.length <= ROWS_PER_FETCH_MAX ? wanted : NO_KEYS;
@@ -184,7 +184,7 @@ export class GrantedSlots implements Participants {
       this.budget,
     );
     if (outcome.kind === 'done')
-      await Promise.try(() => participant.onFetched(outcome.replies[0]!, keys)).catch(ignoreRefusal);
+      await Promise.try(() => participant.onFetched(outcome.replies[0]!, keys)).catch(ignoreRejection);
     else await participant.confirm();
     if (this.left.has(groupId)) return 'timeout';
     this.joined.set(groupId, participant);

@@ -19,7 +19,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
   keyCount: number | undefined;
   private readonly locked = new Set<string>();
   /** The reply of a slot that serves no data, because it is being restored. */
-  private refusal: Reply | undefined;
+  private rejection: Reply | undefined;
 
   constructor(
     private readonly txnId: string,
@@ -32,8 +32,8 @@ export class RemoteParticipant extends FetchedRows implements Participant {
 
   /** Takes the reply to `grant` or `fetch`. */
   onFetched(reply: Reply, { heads, keys }: DeclaredKeys, pages: readonly PageId[] = []): void {
-    if (reply.kind === 'error' && reply.text.startsWith('LOADING')) this.refusal = reply;
-    if (this.refusal !== undefined) return;
+    if (reply.kind === 'error' && reply.text.startsWith('LOADING')) this.rejection = reply;
+    if (this.rejection !== undefined) return;
     if (reply.kind !== 'array') throw new AttemptLost();
     const [stampMs, keyCount, hasLocks] = reply.items.slice(0, 3).map(numberIn);
     this.stampMs = stampMs!;
@@ -53,21 +53,21 @@ export class RemoteParticipant extends FetchedRows implements Participant {
       ...heads.map((key): PageNeed => ({ kind: 'record', key, headOnly: true })),
     ].filter((need) => this.isMissing(need));
     // A key that cannot be read fails only the transaction that needs it.
-    return needs.length === 0 ? undefined : this.fetchAll(needs).catch(ignoreRefusal);
+    return needs.length === 0 ? undefined : this.fetchAll(needs).catch(ignoreRejection);
   }
 
   async load(needs: readonly PageNeed[]): Promise<void> {
     const [first] = needs;
     if (first?.kind === 'range') return this.loadNames(first.scanRange);
     await this.fetchAll(needs.filter((need) => this.isMissing(need)));
-    if (this.refusal !== undefined) throw new Refused(this.refusal);
+    if (this.rejection !== undefined) throw new Refused(this.rejection);
     if (first?.kind === 'record' && this.locked.has(toKeyName(first.key))) throw new Blocked();
   }
 
   async isUntouched({ token, keys }: WatchedKeys): Promise<boolean> {
     const reply = await this.read({ kind: 'checkWatch', txnId: this.txnId, token, keys });
     if (reply.kind === 'null') throw new Blocked();
-    if (reply.kind !== 'integer') throw this.refusal ? new Refused(this.refusal) : new AttemptLost();
+    if (reply.kind !== 'integer') throw this.rejection ? new Refused(this.rejection) : new AttemptLost();
     return numberIn(reply) === 1;
   }
 
@@ -88,7 +88,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
   }
 
   private async fetchAll(needs: readonly PageNeed[]): Promise<void> {
-    for (let at = 0; at < needs.length && this.refusal === undefined; at += ROWS_PER_FETCH_MAX)
+    for (let at = 0; at < needs.length && this.rejection === undefined; at += ROWS_PER_FETCH_MAX)
       await this.fetch(needs.slice(at, at + ROWS_PER_FETCH_MAX));
   }
 
@@ -107,7 +107,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
   }
 
   private async loadNames({ from, to, count, isBackwards = false }: ScanRange): Promise<void> {
-    if (this.refusal !== undefined) throw new Refused(this.refusal);
+    if (this.rejection !== undefined) throw new Refused(this.rejection);
     if (this.keyCount === undefined) throw new Blocked();
     if (count === 0) return;
     const range = { from, to, count: Math.max(count, NAMES_PER_FETCH_MIN), isBackwards };
@@ -139,6 +139,6 @@ function bytesIn(reply: Reply): Buffer {
   return reply.bytes;
 }
 
-export function ignoreRefusal(error: unknown): void {
+export function ignoreRejection(error: unknown): void {
   if (!(error instanceof Refused)) throw error;
 }
