@@ -81,7 +81,7 @@ test('each entry goes to one of the blocked consumers of a group', () =>
 
 test('a poll of XREADGROUP runs once', () =>
   withSimCluster({ slots: 4 }, async (sim, execute) => {
-    await execute(SETUP);
+    for (const command of SETUP) await execute([command]);
     await execute(Array.from({ length: 5 }, () => words(READS.XREADGROUP(5))));
     const counts = { transactions: 0, retries: 0 };
     for (const machine of [1, 2, 3]) {

@@ -223,7 +223,7 @@ for (const commands of [
   ['COPY document copy'],
   ['MULTI', 'SET second new', 'HSET document a 1', 'EXEC'],
 ])
-  test(`${commands.at(-1)!.split(' ')[0]} fails alone at a bad block in the only copy, and backups are told`, () =>
+  test(`${commands.at(-1)!.split(' ')[0]} fails alone at a bad block in the only copy, and backups are told if it was logged`, () =>
     inCluster(SINGLE, async (sim, run, call) => {
       const [machine, groupId] = [sim.machines[0]!, sim.groupIds()[0]!];
       await call(`HSET document ${HASH}`);
@@ -233,9 +233,12 @@ for (const commands of [
       await sim.scheduler.runUntil(sim.scheduler.nowUs + 2_000_000);
       const slot = machine.node!.replicas.get(groupId)!;
       slot.unreadable.clear();
+      const { lastIndex } = slot.raft.status;
       await call(...commands);
+      const isLogged = slot.raft.status.lastIndex > lastIndex;
+      assert.equal(isLogged, !commands[0]!.startsWith('EVAL'));
       assert.deepEqual(await call('SET a 1', 'GET second'), ['OK', VALUE]);
-      assert.ok(slot.state.internal.get(SALVAGE_RECORD));
+      assert.equal(slot.state.internal.get(SALVAGE_RECORD) !== undefined, isLogged);
     }));
 
 for (const role of ['leader', 'follower'])
@@ -252,7 +255,7 @@ for (const role of ['leader', 'follower'])
       await run.assertRepaired();
     }));
 
-for (const command of ['RENAME doc{a} new{b}', 'RENAME old{b} doc{a}', 'MSETNX doc{a} 1 x{b} 2 y{b} 3'])
+for (const command of ['RENAME doc{a} new{b}', 'RENAME old{b} doc{a}', 'COPY doc{a} new{b}'])
   test(`${command} across slots fails alone if it is the first to meet a bad block in the only copy`, () =>
     inCluster({ ...SINGLE, slots: 2 }, async (sim, run, call) => {
       const machine = sim.machines[0]!;
@@ -263,7 +266,8 @@ for (const command of ['RENAME doc{a} new{b}', 'RENAME old{b} doc{a}', 'MSETNX d
       await sim.scheduler.runUntil(sim.scheduler.nowUs + 2_000_000);
       for (const slot of machine.node!.replicas.all) slot.unreadable.clear();
       assert.match((await call(command))[0]!, CORRUPT);
-      assert.ok(machine.node!.replicas.get(sim.groupIds()[1]!)!.state.internal.get(SALVAGE_RECORD));
+      // It has logged nothing, so a backup replays to the same state.
+      assert.ok(!machine.node!.replicas.get(sim.groupIds()[1]!)!.state.internal.get(SALVAGE_RECORD));
       assert.deepEqual(await call('SET doc{a} new', 'GET old{b}'), ['OK', '1']);
       await run.restart(machine);
       assert.deepEqual(await call('RENAME doc{a} new{b}', 'GET new{b}'), ['OK', 'new']);
