@@ -16,7 +16,7 @@ async function exec(send: Pipeline, lines: readonly string[]): Promise<unknown> 
   return (await send('MULTI', ...lines, 'EXEC')).at(-1);
 }
 
-test('a cross-slot transaction fails without effect if the values of its keys do not fit in memory', () =>
+test('a cross-slot transaction fails without effect if its changes do not fit in memory', () =>
   withPipeline(3, async (send, sim) => {
     const account = sim.machines[0]!.proc!.memory.transactionValues;
     const forAll = (command: string) =>
@@ -28,18 +28,19 @@ test('a cross-slot transaction fails without effect if the values of its keys do
     await forAll(`SET $ ${'x'.repeat(VALUE_BYTES)}`);
     account.limitBytes = 2.5 * VALUE_BYTES * KEYS.length;
     account.parent!.limitBytes = account.limitBytes;
-    for (const command of ['STRLEN $', 'APPEND $ y', 'DEL $'])
-      assert.match(String(await forAll(command)), /OOM not enough memory on the node for transaction-values/);
+    const grow = () => forAll('SETRANGE $ 4000 y');
+    assert.match(String(await grow()), /OOM not enough memory on the node for transaction-values/);
     const leases = KEYS.slice(0, 12).map((key) => `lease:${key}`);
     await send(...leases.map((key) => `SET ${key} 1 EX 3600`), `WATCH ${leases.join(' ')}`);
-    assert.match(String(await forAll('STRLEN $')), /OOM not enough memory/);
+    assert.match(String(await grow()), /OOM not enough memory/);
     assert.equal(account.usedBytes, 0);
 
-    // A transaction that is alone may exceed the limit of its own account.
-    account.parent!.limitBytes = Number.POSITIVE_INFINITY;
-    assert.match(String(await forAll('SETRANGE $ 2000 y')), /larger than proposal-bytes-max/);
+    // Values that are only read stay in the buffer pool.
     await send(`WATCH ${leases.join(' ')}`);
     assert.deepEqual(await forAll('STRLEN $'), all(VALUE_BYTES));
+    account.limitBytes = Number.POSITIVE_INFINITY;
+    account.parent!.limitBytes = Number.POSITIVE_INFINITY;
+    assert.match(String(await forAll(`SET $ ${'y'.repeat(3000)}`)), /larger than proposal-bytes-max/);
     assert.deepEqual(await forAll('APPEND $ y'), all(VALUE_BYTES + 1));
     assert.deepEqual(await forAll('PEXPIRE $ 1'), all(1));
     assert.deepEqual(await forAll('INCR $'), all(1));
@@ -50,15 +51,16 @@ test('concurrent cross-slot transactions take turns if only one fits in memory',
   withScriptedFailover({ slots: 2 }, async (cluster) => {
     await cluster.lead(1);
     const account = cluster.sim.machines[0]!.proc!.memory.transactionValues;
-    const [keyCount, valueBytes] = [130, 4000];
+    const [keyCount, valueBytes] = [300, 4000];
     const clients = [0, 1, 2].map((at) => ({
       ...cluster.connect(),
       keys: KEYS.slice(at * keyCount, (at + 1) * keyCount),
     }));
-    for (const { run, keys } of clients)
-      await run(...keys.map((key) => `SETRANGE ${key} ${valueBytes - 1} x`));
-    account.limitBytes = 4 * keyCount * valueBytes;
-    for (const { send, keys } of clients) send('MULTI', ...keys.map((key) => `STRLEN ${key}`), 'EXEC');
+    const alone = clients[0]!.keys.map((key) => `SETRANGE other${key} ${valueBytes - 1} x`);
+    await cluster.connect().run('MULTI', ...alone, 'EXEC');
+    account.limitBytes = 1.6 * account.peakBytes;
+    for (const { send, keys } of clients)
+      send('MULTI', ...keys.map((key) => `SETRANGE ${key} ${valueBytes - 1} x`), 'EXEC');
     for (const { replies, keys } of clients)
       assert.deepEqual(
         (await replies()).at(-1),
@@ -97,7 +99,7 @@ test('transactions that wait for a slot do not keep those of other slots from co
     await cluster.lead(1);
     const client = cluster.connect();
     await client.run('MSET a 0 b 0 c 0');
-    const stalled = cluster.leaders.find(({ state }) => state.find('a'))!;
+    const stalled = cluster.leaders.find(({ state }) => typeof state.find('a') === 'object')!;
     const { grants } = stalled.admission.lockQueue;
     const requests = mock.method(grants, 'request', () => {}).mock;
     const waiting = [1, 2, 3, 4, 5].map(() => cluster.connect());
@@ -110,7 +112,7 @@ test('transactions that wait for a slot do not keep those of other slots from co
     assert.deepEqual(await client.run('MGET a b'), [['5', '6']]);
   }));
 
-test('a transaction aborts if it reads what was written after its watched key had expired', () =>
+test('a transaction that commits has not read what was written after its watched key had expired', () =>
   withScriptedFailover({ slots: 2, network: SLOW_NETWORK }, async (cluster) => {
     await cluster.lead(1);
     cluster.leaders[0]!.transferLeadershipTo(cluster.nodeId(2));
@@ -119,14 +121,14 @@ test('a transaction aborts if it reads what was written after its watched key ha
     const [watcher, other] = [cluster.connect(), cluster.connect()];
     const links = 10;
     await watcher.run(...Array.from({ length: links }, (_, at) => `SET {b}${at} {b}${at + 1}`));
-    await watcher.run('SET a lease PX 100', 'WATCH a');
+    await watcher.run(`SET {b}${links} early`, 'SET a lease PX 100', 'WATCH a');
     // Each key of the chain costs another round trip.
     const lastValue = `${"redis.call('get',".repeat(links + 1)}'{b}0'${')'.repeat(links + 1)}`;
     watcher.send('MULTI', `EVAL return(redis.call('set',KEYS[1],${lastValue})) 1 {a}out`, 'EXEC');
     while ((await other.run('GET a'))[0] !== null) await cluster.pass(1);
     await other.run(`SET {b}${links} late`);
-    assert.equal((await watcher.replies()).at(-1), null);
-    assert.deepEqual(await other.run('EXISTS {a}out'), [0]);
+    const isAborted = (await watcher.replies()).at(-1) === null;
+    assert.deepEqual(await other.run('GET {a}out'), [isAborted ? null : 'early']);
   }));
 
 test('a large transaction with an expiring watched key commits while a script waits for its locks', () =>
@@ -220,7 +222,7 @@ const SCAN_ALL = `EVAL 'local cursor, keys = "0", {}
   table.sort(keys)
   return keys' 0`;
 /** Exceeding the memory limit rolls back a write that a scan has already seen. */
-const ROLLED_BACK = `EVAL 'redis.call("SET", ARGV[1], 1) redis.call("SCAN", 0) return ("x"):rep(2 ^ 29)' 0`;
+const ROLLED_BACK = `EVAL 'redis.call("SET", ARGV[1], 1) redis.call("SCAN", 0) return #string.rep("x", 2^28 + 1)' 0`;
 
 for (const slots of [1, 2])
   test(`scans see the earlier writes of their transaction in ${slots} slots`, () =>

@@ -29,6 +29,9 @@ export interface Buffering {
   measureBytes(): number;
 }
 
+/** A transaction that is not the first of its batch tries again in the next one. */
+export class BatchFull extends Refused {}
+
 export class BatchMemory {
   private readonly reservation: Reservation;
   private addedAtMeasurement = 0;
@@ -40,7 +43,7 @@ export class BatchMemory {
     this.reservation = new Reservation(account);
   }
 
-  /** Throws `Refused` if the buffers are too large. */
+  /** Throws `BatchFull` if the buffers are too large. */
   check(): void {
     const { account, reservation } = this;
     const txns = [...this.txns.values()];
@@ -48,9 +51,9 @@ export class BatchMemory {
     if (added - this.addedAtMeasurement < UNMEASURED.bytesMin + UNMEASURED.share * reservation.bytes) return;
     this.addedAtMeasurement = added;
     const bytes = Math.ceil(sumOf(txns, (txn) => txn.measureBytes()));
-    if (bytes > BATCH_MEMORY_BYTES_MAX) throw new Refused(TOO_LARGE);
+    if (bytes > BATCH_MEMORY_BYTES_MAX) throw new BatchFull(TOO_LARGE);
     const growth = bytes - reservation.bytes;
-    if (growth > 0 && !account.hasRoom(growth)) throw new Refused(error(account.reject()));
+    if (growth > 0 && !account.hasRoom(growth)) throw new BatchFull(error(account.reject()));
     reservation.resize(bytes);
   }
 

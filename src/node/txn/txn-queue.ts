@@ -15,6 +15,7 @@ import type { BusyReason, PartPosition, RejectionReason } from '../../slot/reque
 import { LOG_END } from '../../slot/requests/wait-acks.js';
 import { pushAll } from '../../util/lists.js';
 import type { TopologyView } from '../topology/topology-view.js';
+import { BatchFull } from './batch-memory.js';
 import { buildChanges } from './build-parts.js';
 import { commitReplies } from './commit-replies.js';
 import { Execution, type ExecutionDeps } from './execution.js';
@@ -223,7 +224,9 @@ export class TxnQueue {
         if (!(error instanceof Blocked || error instanceof Refused)) throw error;
         failure = error;
       }
-      if (failure instanceof Postponed && result.replies.length === 0) return;
+      const startsNextBatch =
+        failure instanceof Postponed || (failure instanceof BatchFull && results.length > 0);
+      if (startsNextBatch && result.replies.length === 0) return;
       batch.txns.shift();
       // The client's node sends the rest of a pipeline again.
       if (failure === undefined || result.replies.length > 0) results.push(result);
