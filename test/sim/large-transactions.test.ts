@@ -40,7 +40,7 @@ test('a cross-slot transaction fails without effect if its changes do not fit in
     assert.deepEqual(await forAll('STRLEN $'), all(VALUE_BYTES));
     account.limitBytes = Number.POSITIVE_INFINITY;
     account.parent!.limitBytes = Number.POSITIVE_INFINITY;
-    assert.match(String(await forAll(`SET $ ${'y'.repeat(2000)}`)), /larger than proposal-bytes-max/);
+    assert.match(String(await forAll(`SET $ ${'y'.repeat(4000)}`)), /larger than proposal-bytes-max/);
     assert.deepEqual(await forAll('APPEND $ y'), all(VALUE_BYTES + 1));
     assert.deepEqual(await forAll('PEXPIRE $ 1'), all(1));
     assert.deepEqual(await forAll('INCR $'), all(1));
@@ -221,7 +221,7 @@ const SCAN_ALL = `EVAL 'local cursor, keys = "0", {}
   table.sort(keys)
   return keys' 0`;
 /** Exceeding the memory limit rolls back a write that a scan has already seen. */
-const ROLLED_BACK = `EVAL 'redis.call("SET", ARGV[1], 1) redis.call("SCAN", 0) return #string.rep("x", 2^28 + 1)' 0`;
+const ROLLED_BACK = `EVAL 'redis.call("SET", ARGV[1], 1) redis.call("SCAN", 0) return #string.rep("x", 2^30)' 0`;
 
 for (const slots of [1, 2])
   test(`scans see the earlier writes of their transaction in ${slots} slots`, () =>

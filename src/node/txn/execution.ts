@@ -50,6 +50,8 @@ export interface UnitSource {
   readonly readBytesMax: number;
 }
 
+const COMMANDS_PER_MEMORY_CHECK = 32;
+
 export class Execution implements Suspension {
   readonly txns = new Map<number, TableTxn>();
   readonly script = new Interruptible(this);
@@ -62,6 +64,7 @@ export class Execution implements Suspension {
   private readonly loaded = new Set<Participant>();
   private readonly random: Random;
   private sliceStartMs = 0;
+  private commandCount = 0;
   private seed = 0;
   private draws: Random | undefined;
 
@@ -161,6 +164,7 @@ export class Execution implements Suspension {
   private runCommand(command: TableCommand, isFirstAttempt: boolean): Reply | Promise<Reply> {
     this.command = command;
     if (isFirstAttempt) {
+      if (!this.isReadOnly && ++this.commandCount % COMMANDS_PER_MEMORY_CHECK === 0) this.memory.check();
       this.seed = this.deps.env.random.u32();
       const stallMs = stallMsOfArguments(this.deps.stateMachine.weight!(command.argv));
       if (stallMs > 0) return this.announce(stallMs).then(() => this.runCommand(command, false));

@@ -223,7 +223,10 @@ export class TxnQueue {
         if (!(error instanceof Blocked || error instanceof Refused)) throw error;
         failure = error;
       }
-      if (failure instanceof Postponed && result.replies.length === 0) return;
+      // The earlier transactions of the batch may have used up its memory.
+      const mayFitAlone =
+        failure instanceof Refused && typeof failure.reason !== 'string' && results.length > 0;
+      if ((failure instanceof Postponed || mayFitAlone) && result.replies.length === 0) return;
       batch.txns.shift();
       // The client's node sends the rest of a pipeline again.
       if (failure === undefined || result.replies.length > 0) results.push(result);
