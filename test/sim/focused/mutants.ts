@@ -3,7 +3,19 @@
 /** The names of the mutants, by scenario. Mutants that are not listed here run in random scenarios. */
 export const MUTANTS_BY_SCENARIO: Readonly<Record<string, readonly string[]>> = {
   contention: ['read-before-unlock-applied', 'reads-ignore-locks', 'part-locks-nothing'],
-  'txn-failover': ['new-leader-ignores-pending-locks', 'txn-record-deleted-early', 'write-set-applied-twice'],
+  'txn-failover': [
+    'new-leader-ignores-pending-locks',
+    'txn-record-deleted-early',
+    'commit-forgotten-at-once',
+    'write-set-applied-twice',
+  ],
+  'late-part': [
+    'part-logged-without-grant',
+    'recovery-ignores-missing-part',
+    'reply-before-last-part',
+    'resolution-before-last-part',
+    'orphan-locks-not-released',
+  ],
   'late-write-set': ['locked-key-expires', 'read-sees-partial-txn'],
   'cold-read': ['held-write-bypasses-lock'],
   'deposed-coordinator': ['deposed-coordinator-serves-read'],

@@ -21,6 +21,7 @@ import {
   COLD_READ,
   CONTENTION,
   DEPOSED_COORDINATOR,
+  LATE_PART,
   LATE_WRITE_SET,
   TXN_FAILOVER,
   TXN_TOPOLOGY,
@@ -30,6 +31,7 @@ import {
 export const FOCUSED_SCENARIOS: ReadonlyMap<string, FocusedScenario> = new Map([
   ['contention', CONTENTION],
   ['txn-failover', TXN_FAILOVER],
+  ['late-part', LATE_PART],
   ['late-write-set', LATE_WRITE_SET],
   ['cold-read', COLD_READ],
   ['deposed-coordinator', DEPOSED_COORDINATOR],

@@ -1,7 +1,8 @@
 /** Focused scenarios for transactions (docs/internals/transactions.md). */
 import type { Random } from '../../../src/runtime/random.js';
 import { groupIdOfKey, slotAfter, slotOfKey } from '../../../src/slot/model/table-layout.js';
-import { listTxnRecords } from '../../../src/slot/txn/txn-records.js';
+import { GRANT_IDLE_MS_MAX } from '../../../src/slot/txn/grants.js';
+import { COMMITTED_PREFIX, listParts } from '../../../src/slot/txn/part.js';
 import { areOperationsDone } from '../admin-operations.js';
 import { misroute } from '../misrouting.js';
 import { pick, type Scenario } from '../scenario.js';
@@ -54,7 +55,7 @@ function hasLock(run: FocusedRun, { groupId, machine }: Leader): boolean {
 }
 
 function hasCommitted(run: FocusedRun, { groupId, machine }: Party): boolean {
-  return listTxnRecords(run.replica(machine, groupId)!.state.internal).length > 0;
+  return listParts(run.replica(machine, groupId)!.state.internal, COMMITTED_PREFIX).length > 0;
 }
 
 /** Splits the participant's slot, or merges it into the preceding slot unless that is the coordinator. */
@@ -95,7 +96,7 @@ export const CONTENTION: FocusedScenario = {
 };
 
 /**
- * A leader fails right after a step of two-phase commit. Either its followers or the other slot do not learn
+ * A leader fails right after a step of the commit. Either its followers or the other slot do not learn
  * of that step. The next leader receives requests as soon as it is elected.
  */
 export const TXN_FAILOVER: FocusedScenario = {
@@ -123,6 +124,32 @@ export const TXN_FAILOVER: FocusedScenario = {
     await traffic.runFor(8, [...operations, () => workload.readAcross(tags)]);
     // Leave time for the new leader to resolve the transaction, or for its locks to be released as orphans.
     await run.sleepUpTo(1500);
+  },
+};
+
+/**
+ * A slot gives its grant, but its part is delayed until the grant is gone, while the other slot logs its own. The
+ * transaction must have no effect until it has run again.
+ */
+export const LATE_PART: FocusedScenario = {
+  settings: fourSlots,
+  rounds: 4,
+  async round(run) {
+    const { traffic, workload } = run;
+    const { participant, tags } = await chooseParties(run);
+    const { groupId, machine } = participant;
+    const { locks } = run.replica(machine, groupId)!.state;
+    traffic.send(() => workload.appendAcross(tags));
+    await run.until(() => locks.grantee !== undefined, STEP_MS_MAX);
+    const resumes = run.others(machine).map((from) => run.impair('stall', ['request'], from, [machine]));
+    await run.sleep(10);
+    if (run.random.below(2) === 0) await run.moveLeader(groupId, run.pick(run.others(machine)));
+    else await run.until(() => locks.grantee === undefined, 2 * GRANT_IDLE_MS_MAX);
+    const operations = singleSlotOperations(run, tags);
+    await traffic.runFor(8, operations);
+    await run.sleepUpTo(600);
+    for (const resume of resumes) resume();
+    await traffic.runFor(8, [...operations, () => workload.readAcross(tags)]);
   },
 };
 
