@@ -16,7 +16,6 @@ import {
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import type { Argv } from '../../slot/model/state-machine.js';
 import type { GrantedSlot, ScanRange, Txn, View } from '../../slot/model/txn.js';
-import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import {
   COMMITTED_PREFIX,
   decodeChanges,
@@ -67,7 +66,7 @@ function fetchRows(view: View, slot: GrantedSlot, { heads, keys, pages }: FetchC
 function fetchNames(view: View, range: ScanRange): Reply {
   const { keys, next } = view.scan(range);
   const items = [next === undefined ? NULL : bulk(Buffer.from(String(next), 'latin1'))];
-  for (const { key, kind, expireAtMs } of keys as readonly ScanEntry[])
+  for (const { key, kind, expireAtMs } of keys)
     items.push(bulk(key), bulk(kind), expireAtMs === undefined ? NULL : integer(expireAtMs));
   return array(items);
 }

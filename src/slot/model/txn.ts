@@ -116,7 +116,11 @@ export type KeyFilter = (bytes: Buffer, from: number, to: number) => boolean;
 
 /** One batch of scan results. It is unrelated to the pages of large values. */
 export interface ScanPage {
-  readonly keys: readonly { readonly key: Buffer; readonly kind: KeyRecord['kind'] }[];
+  readonly keys: readonly {
+    readonly key: Buffer;
+    readonly kind: KeyRecord['kind'];
+    readonly expireAtMs?: number | undefined;
+  }[];
   /**
    * The next `from` (or the next `to` in a backward scan), or undefined at the end. Keys that share a
    * position are always in the same page.
