@@ -26,7 +26,7 @@ import {
   type Participants,
   Refused,
 } from './participant.js';
-import { ignoreRejection, RemoteParticipant, ROWS_PER_FETCH_MAX } from './remote-participant.js';
+import { ignoreRejection, RemoteParticipant, ROWS_PER_FETCH_MAX, withoutRepeats } from './remote-participant.js';
 import type { SlotAvailability } from './slot-availability.js';
 import type { TxnNode } from './txn-node.js';
 
@@ -161,7 +161,8 @@ export class GrantedSlots implements Participants {
   ): Promise<Rejection | undefined> {
     const { id: txnId, startedAtMs } = this;
     this.asked.set(groupId, undefined);
-    const keys = wanted.keys.length + wanted.heads.length <= ROWS_PER_FETCH_MAX ? wanted : NO_KEYS;
+    const distinct = withoutRepeats(wanted);
+    const keys = distinct.keys.length + distinct.heads.length <= ROWS_PER_FETCH_MAX ? distinct : NO_KEYS;
     const body = internalBatch({ kind: 'grant', txnId, startedAtMs, isAlone, countsKeys, ...keys });
     const outcome = await sendToSlot(
       this.queue,

@@ -47,7 +47,8 @@ export class RemoteParticipant extends FetchedRows implements Participant {
     for (const page of pages) this.addPage(page, bytesIn(reply.items[at++]!));
   }
 
-  preload({ keys, heads }: DeclaredKeys): Promise<void> | undefined {
+  preload(declared: DeclaredKeys): Promise<void> | undefined {
+    const { keys, heads } = withoutRepeats(declared);
     const needs = [
       ...keys.map((key): PageNeed => ({ kind: 'record', key })),
       ...heads.map((key): PageNeed => ({ kind: 'record', key, headOnly: true })),
@@ -128,6 +129,13 @@ export class RemoteParticipant extends FetchedRows implements Participant {
     const reason = outcome.kind === 'rejected' ? outcome.reason : undefined;
     throw reason === 'corrupt' || reason === 'replyTooLarge' ? new Refused(reason) : new AttemptLost();
   }
+}
+
+/** The commands of a batch often share keys, whose rows are fetched only once. */
+export function withoutRepeats({ keys, heads }: DeclaredKeys): DeclaredKeys {
+  const names = new Set<string>();
+  const isNew = (key: Buffer): boolean => names.size < names.add(toKeyName(key)).size;
+  return { keys: keys.filter(isNew), heads: heads.filter(isNew) };
 }
 
 function numberIn(reply: Reply): number | undefined {
