@@ -42,6 +42,8 @@ class Slots {
   private lastNumber = 0;
 
   constructor(context: TestContext) {
+    // A second mock of the method would outlive the test.
+    context.mock.restoreAll();
     context.mock.method(SessionQueue.prototype, 'execute', (groupId: number, request: Request) =>
       this.execute(groupId, request),
     );
