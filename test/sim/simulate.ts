@@ -129,6 +129,8 @@ function applyOptions(scenario: Scenario, options: RunOptions): Scenario {
     ...(isCarried && { isCarried }),
     ...(misroutes && { slots: 4 }),
     ...(options.isStrict && mostlyStrict(scenario)),
+    // At the previous level, each slot is flushed on its own, which the checkers would report as a torn transaction.
+    ...(options.isMixed && { workload: { ...scenario.workload, flushes: false } }),
     faults: planned.filter(({ number }) => faults?.includes(number) ?? true),
     // A shrunk run has no minimum number of replies.
     ...(commands !== undefined && { commands, repliesMin: 0 }),
