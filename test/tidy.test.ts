@@ -30,6 +30,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'slot/model/range-records',
     'slot/model/position',
     'slot/txn/key-locks',
+    'slot/txn/part',
     'slot/txn/txn-records',
     'slot/model/internal-commands',
     'slot/model/state-machine',

@@ -116,7 +116,12 @@ export function standalonePubSubClient(push: (message: Reply) => void = () => {}
   return new PubSubClient(
     { ...node, pubsub, view: { clients: { find: () => undefined } } },
     { protocol: 2, requests: 0, requestsInFlight: 0, push, closeAfterReplies: () => {} },
-    () => ({ name: 'session', slots: { enableTracking: () => {} }, afterPendingRequests: (run) => run() }),
+    () => ({
+      name: 'session',
+      slots: { enableTracking: () => {} },
+      afterPendingRequests: (run) => run(),
+      whenCompleted: (run) => run(),
+    }),
     { mayObserve: () => true },
   );
 }

@@ -107,13 +107,7 @@ export class CommandCosts {
    */
   instrument(stateMachine: StateMachine<Reply>, scope = CROSS_SLOT_SCOPE): StateMachine<Reply> {
     const sampler = new LoadSplitSampler(scope.isByRange === true);
-    const watcher: ScriptCallObserver = {
-      onCall: (spec, argv) => {
-        if (!scope.isLeader()) return undefined;
-        if (this.isSampling) sampler.addKeys(() => stateMachine.keys(argv));
-        return this.onScriptCall(spec, argv, scope.tableId ?? 0);
-      },
-    };
+    const watcher = this.watchScripts(stateMachine, scope, sampler);
     const count: RunCount = { runs: 0, crossSlotRuns: 0, sampler };
     if (scope.groupId !== undefined) this.runCounts.set(scope.groupId, count);
     const runMeasured = <Result>(
@@ -143,10 +137,7 @@ export class CommandCosts {
     };
     const runInternalCommand = (command: InternalCommand, run: () => Reply): Reply => {
       count.runs++;
-      if (command.kind === 'lock' || command.kind === 'readKeys') count.crossSlotRuns++;
-      // A batch stands for all the commands whose changes it has.
-      if (command.kind === 'part' && !isOnlyPart(command))
-        count.crossSlotRuns += weightOfInternalCommand(command);
+      count.crossSlotRuns += crossSlotRunsOf(command);
       if (!this.isSampling || !scope.isLeader() || !sampler.beginCommand()) return run();
       return runSampled(sampler, () => keysOfInternalCommand(command), run);
     };
@@ -175,6 +166,20 @@ export class CommandCosts {
       apply: (txn, argv, context) => runWrite(argv, () => stateMachine.apply(txn, argv, context)),
       applySuspendable: (txn, argv, context, suspension) =>
         runWrite(argv, () => stateMachine.applySuspendable!(txn, argv, context, suspension)),
+    };
+  }
+
+  private watchScripts(
+    stateMachine: StateMachine<Reply>,
+    scope: CostScope,
+    sampler: LoadSplitSampler,
+  ): ScriptCallObserver {
+    return {
+      onCall: (spec, argv) => {
+        if (!scope.isLeader()) return undefined;
+        if (this.isSampling) sampler.addKeys(() => stateMachine.keys(argv));
+        return this.onScriptCall(spec, argv, scope.tableId ?? 0);
+      },
     };
   }
 
@@ -229,4 +234,10 @@ function runSampled<Result>(
 function isReadCommand(argv: Args): boolean {
   const request = resolveCommand(argv);
   return request.kind === 'request' && isRead(request.spec);
+}
+
+/** A part stands for all the commands whose changes it has. */
+function crossSlotRunsOf(command: InternalCommand): number {
+  if (command.kind === 'part') return isOnlyPart(command) ? 0 : weightOfInternalCommand(command);
+  return Number(command.kind === 'lock' || command.kind === 'readKeys');
 }
