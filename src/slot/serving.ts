@@ -115,7 +115,7 @@ export class Serving<R> implements ApplyListener<R> {
       beforeBody: (execution, bodyIndex) => {
         const write = writes[bodyIndex]!;
         execution.writer = write.request.session;
-        this.slot.state.watches.trackedKeys.writer = write.request;
+        this.slot.state.watches.trackedKeys.writer = write.request.writer ?? write.request;
         if (write.sessionOrder.pendingReadCount > 0)
           this.admission.reads.runBeforeWrite(write, execution, isCommitted ? undefined : entry);
       },

@@ -87,8 +87,10 @@ export class FirewalledCluster {
       reply: (reply) => void replies.push(reply),
       closed: () => {},
     })!;
-    client.send(Buffer.concat(KEYS.map((key) => encodeCommand(['APPEND', key, value]))));
-    await this.sim.wait('replies', 30_000, () => replies.length === KEYS.length);
+    for (const [at, key] of KEYS.entries()) {
+      client.send(encodeCommand(['APPEND', key, value]));
+      await this.sim.wait('the reply', 30_000, () => replies.length > at);
+    }
     client.abort();
     return replies.every((reply) => reply.kind === 'integer');
   }

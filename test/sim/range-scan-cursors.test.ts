@@ -74,14 +74,14 @@ test('a transaction with other scripts still runs in the only slot of a range-pa
     assert.deepEqual(replies.at(-1), ['library', 7]);
   }));
 
-test('a read-only script in a logged transaction does not resume at a cursor that only the leader knows', () =>
+test('a script in a transaction resumes at the cursor of an earlier SCAN', () =>
   withScriptedFailover({ by: 'range' }, async (cluster) => {
     const client = cluster.connect();
     await client.run(...KEYS.map((key) => `SET ${key} 0`));
     const [[cursor]] = (await client.run('SCAN 0 COUNT 5')) as [[string]];
     const script = `return(redis.call('scan','${cursor}'))`;
     const replies = await client.run('MULTI', `EVAL_RO ${script} 0`, 'SET other 1', 'EXEC');
-    assert.match(String(replies.at(-1)), /^ERR Script attempted to access a non local key.*,OK$/);
+    assert.deepEqual(replies.at(-1), [['0', KEYS.slice(5)], 'OK']);
   }));
 
 test("a script's cursor does not depend on a colliding cursor that only the leader has issued", () =>

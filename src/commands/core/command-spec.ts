@@ -242,6 +242,8 @@ export interface WriteCommand extends SlotCommand {
 export interface LocalCommand extends CommandBase {
   /** Returns undefined if the call is independent of the commands that access keys. It must not throw. */
   ordering?(args: Args, session: Session): Ordering | undefined;
+  /** Set if it changes how the connection's commands are sent. It then waits, because earlier ones may not be sent yet. */
+  readonly changesSending?: boolean;
   validate?(args: Args): void;
   /**
    * Runs the command. Returns a promise only if the reply needs asynchronous work, such as a password check

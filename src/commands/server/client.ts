@@ -123,6 +123,7 @@ const noTouch = {
   complexity: 'O(1)',
   arity: 3,
   ...PLAIN,
+  changesSending: true,
   local(session, args) {
     const reply = acceptOnOrOff(session, args);
     if (reply === OK) session.noTouch = isKeyword(args[2]!, 'on');

@@ -370,6 +370,7 @@ function readModeCommand(name: 'readonly' | 'readwrite', summary: string): Local
     complexity: 'O(1)',
     arity: 1,
     ...flagsAndCategories('connection', ['fast', 'loading', 'stale']),
+    changesSending: true,
     local: (session) => {
       session.allowFollowerRead = name === 'readonly';
       return OK;

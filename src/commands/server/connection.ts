@@ -27,6 +27,7 @@ const NEEDS_PASSWORD =
 const hello = {
   name: 'hello',
   summary: 'Handshakes with the server.',
+  changesSending: true,
   ordering: (args, session) => {
     const at = args.findIndex((arg) => isKeyword(arg, 'auth'));
     return at < 0 ? undefined : orderingOfLogin(session, String(args[at + 1]));
@@ -121,6 +122,7 @@ async function authenticate(
 const auth = {
   name: 'auth',
   summary: 'Authenticates the connection, optionally as a named user or for a named table.',
+  changesSending: true,
   ordering: (args, session) => orderingOfLogin(session, args.length === 3 ? String(args[1]) : 'default'),
   since: '1.0.0',
   group: 'connection',
@@ -194,6 +196,7 @@ const reset = {
   name: 'reset',
   summary: 'Resets the connection.',
   // Earlier scripts must run with the permissions of the user who sent them.
+  changesSending: true,
   ordering: (_args, session) => orderingOfLogin(session, 'default'),
   since: '6.2.0',
   group: 'connection',

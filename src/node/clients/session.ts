@@ -225,7 +225,7 @@ export class ClientSession implements Session, RequestHandler {
     const mayStartNext =
       isWrite(spec) || (spec.transactionRole === 'exec' && !this.transaction.pausesPipeline);
     const reply =
-      spec.ordering?.(argv, this) === undefined
+      spec.ordering?.(argv, this) === undefined && !spec.changesSending
         ? runLocal(spec, this, argv)
         : this.runAfterPendingRequests(spec, argv);
     this.invalidateChecks();

@@ -6,7 +6,7 @@ import { every, type Timer } from '../../runtime/env.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import { isByRange } from '../../slot/model/table-layout.js';
-import type { BusyReason } from '../../slot/requests/request.js';
+import type { BusyReason, Writer } from '../../slot/requests/request.js';
 import { GRANT_IDLE_MS_MAX } from '../../slot/txn/grants.js';
 import { maxOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -26,7 +26,12 @@ import {
   type Participants,
   Refused,
 } from './participant.js';
-import { ignoreRejection, RemoteParticipant, ROWS_PER_FETCH_MAX, withoutRepeats } from './remote-participant.js';
+import {
+  ignoreRejection,
+  RemoteParticipant,
+  ROWS_PER_FETCH_MAX,
+  withoutRepeats,
+} from './remote-participant.js';
 import type { SlotAvailability } from './slot-availability.js';
 import type { TxnNode } from './txn-node.js';
 
@@ -215,7 +220,7 @@ export class GrantedSlots implements Participants {
     return Promise.all([confirmation, ...remotes.map((remote) => remote.confirm())]).then(() => this.check());
   }
 
-  commit(parts: readonly Part[]): Promise<CommitOutcome> {
+  commit(parts: readonly Part[], writer: Writer | undefined): Promise<CommitOutcome> {
     this.check();
     const outcome = commitParts(this.node, this.id, parts, (groupId, command, receipts) => {
       const slot = this.asked.get(groupId);
@@ -225,6 +230,7 @@ export class GrantedSlots implements Participants {
       const deadlineMs = this.node.env.cachedMonotonicMs() + this.node.router.settings.requestTimeoutMs;
       const request = {
         session: this.node.session,
+        writer,
         kind: 'write',
         allowFollowerRead: false,
         deadlineMs,

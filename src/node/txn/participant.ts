@@ -9,7 +9,7 @@ import type { PrecomputedReplies } from '../../slot/model/receipts.js';
 import type { WatchedKeys } from '../../slot/model/request-body.js';
 import type { PageNeed, ScanRange } from '../../slot/model/txn.js';
 import type { Generation } from '../../slot/model/value-body.js';
-import type { RejectionReason } from '../../slot/requests/request.js';
+import type { RejectionReason, Writer } from '../../slot/requests/request.js';
 import type { CompactRecord } from '../../slot/state/pool/cached-record.js';
 import type { PageId } from '../../slot/state/pool/page-pool.js';
 import type { ScanIndexPage } from '../../slot/state/scan/scan-index.js';
@@ -73,7 +73,7 @@ export interface Participants {
   /** Ends an attempt that has changed nothing. Rejects with `AttemptLost` unless all its reads were current. */
   confirm(): Promise<void> | undefined;
   /** Ends an attempt by committing one part for each slot that it has used. It throws like `check` before that. */
-  commit(parts: readonly Part[]): Promise<CommitOutcome>;
+  commit(parts: readonly Part[], writer: Writer | undefined): Promise<CommitOutcome>;
   /** Gives up the slots. It does nothing after `commit`. */
   release(): void;
 }

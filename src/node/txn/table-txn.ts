@@ -222,18 +222,24 @@ export class TableTxn extends WriteTxn implements Buffering {
     return this.deps.participants.find(groupId)?.isFullyCached(generation) === true;
   }
 
+  /** Continues with the next slot until the page is full. */
   override storedNames(range: ScanRange): ScanIndexPage {
-    const { table } = this;
     this.storedKeyCount();
-    const slot = slotOfRange(table, range);
-    const [start, end] = scanBoundsOf(table, slot);
-    const from = isBefore(range.from, start) ? start : range.from;
-    const endsHere = end === undefined || (range.to !== undefined && !isBefore(end, range.to));
-    const participant = this.deps.participants.find(table.groups[slot]!.groupId)!;
-    const { rows, next } = participant.names({ ...range, from, to: endsHere ? range.to : end });
-    if (next !== undefined) return { rows, next };
-    if (range.isBackwards) return { rows, next: from === range.from ? undefined : from };
-    return { rows, next: endsHere ? undefined : end };
+    const found: ScanIndexPage['rows'][number][] = [];
+    for (let rest = range; ;) {
+      const slot = slotOfRange(this.table, rest);
+      const [start, end] = scanBoundsOf(this.table, slot);
+      const from = isBefore(rest.from, start) ? start : rest.from;
+      const endsHere = end === undefined || (rest.to !== undefined && !isBefore(end, rest.to));
+      const participant = this.deps.participants.find(this.table.groups[slot]!.groupId)!;
+      const { rows, next } = participant.names({ ...rest, from, to: endsHere ? rest.to : end });
+      pushAll(found, rows);
+      const isLastSlot = range.isBackwards ? from === rest.from : endsHere;
+      if (next !== undefined || isLastSlot) return { rows: found, next };
+      const count = range.count - found.length;
+      if (count <= 0) return { rows: found, next: range.isBackwards ? from : end };
+      rest = range.isBackwards ? { ...rest, count, to: from } : { ...rest, count, from: end! };
+    }
   }
 
   override size(): number {
@@ -372,6 +378,8 @@ export class TableTxn extends WriteTxn implements Buffering {
     this.hasWritten = true;
     if (!this.deps.participants.logsEffects) return this.deleteAll();
     super.clear();
+    // WATCH must notice a key that existed only in between.
+    for (const name of this.discarded!) this.write(name, undefined);
     this.sizeChange = 0;
     this.effects = [];
   }

@@ -274,7 +274,11 @@ export class TxnQueue {
       for (const { table, notices } of logsNotices ? [] : txns)
         if (notices.length > 0) this.deps.publish(notices, table.groups[0]!.groupId);
     };
-    slots.commit(parts).then(onOutcome).catch(this.deps.fatal);
+    const { txn: first } = results[0]!;
+    slots
+      .commit(parts, first.trackingNodeId === undefined ? undefined : first)
+      .then(onOutcome)
+      .catch(this.deps.fatal);
   }
 
   /** `groupIds` are the slots with parts. A transaction survives only if all of them do, so WAIT covers them all. */
@@ -340,6 +344,9 @@ class Batch {
     const [first] = this.txns;
     if (first === undefined) return true;
     if (this.hasOneAnchor && txn.anchor !== first.anchor) return false;
+    // A client with NOLOOP must hear of all changes but its own.
+    if ((first.trackingNodeId ?? txn.trackingNodeId) !== undefined && first.session !== txn.session)
+      return false;
     const isFull = this.commands >= BATCH_COMMANDS_TARGET || this.bytes >= BATCH_BYTES_TARGET;
     // The id of an attempt names its tables.
     return !isFull && !first.runsAlone && !txn.runsAlone && first.tables === txn.tables;

@@ -55,6 +55,8 @@ export interface WriteTrace {
  * `B` is the type of the body. It is a parameter because the node's router also carries requests that no slot
  * executes.
  */
+export type Writer = Pick<SlotRequest<unknown>, 'session' | 'trackingNodeId'>;
+
 export interface SlotRequest<R, B = RequestBody> {
   /** Identifies the client connection that sent the request. Unique in the cluster. */
   readonly session: string;
@@ -63,6 +65,8 @@ export interface SlotRequest<R, B = RequestBody> {
    * (`slot/state/client-tracking.ts`).
    */
   readonly trackingNodeId?: number | undefined;
+  /** Set for the changes of a transaction that one client with client-side caching has made. */
+  readonly writer?: Writer | undefined;
   readonly kind: 'read' | 'write';
   /** Set for a read that is submitted as a write (`node/routing/logged-reads.ts`). */
   readonly isLoggedRead?: boolean | undefined;

@@ -233,7 +233,7 @@ for (const commands of [
       await sim.scheduler.runUntil(sim.scheduler.nowUs + 2_000_000);
       const slot = machine.node!.replicas.get(groupId)!;
       slot.unreadable.clear();
-      const { lastIndex } = slot.raft.status;
+      const { lastIndex } = slot.raft;
       await call(...commands);
       const isLogged = slot.raft.status.lastIndex > lastIndex;
       assert.equal(isLogged, !commands[0]!.startsWith('EVAL'));
