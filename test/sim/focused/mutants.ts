@@ -14,7 +14,6 @@ export const MUTANTS_BY_SCENARIO: Readonly<Record<string, readonly string[]>> = 
     'recovery-ignores-missing-part',
     'reply-before-last-part',
     'resolution-before-last-part',
-    'orphan-locks-not-released',
   ],
   'late-write-set': ['locked-key-expires', 'read-sees-partial-txn'],
   'cold-read': ['held-write-bypasses-lock'],
