@@ -136,6 +136,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'consistency',
     'limits',
     'search',
+    'mixed-cluster',
     'txn',
     'replicas',
     'routing',

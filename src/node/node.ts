@@ -28,6 +28,7 @@ import { DiskMonitor, sampleSpaceDuringStart } from './disk/disk-monitor.js';
 import { type OpenedStorage, openStorage } from './disk/open-storage.js';
 import { AccessHistories } from './limits/access-histories.js';
 import { SizeLimits } from './limits/size-limits.js';
+import { TwoPhaseCommit } from './mixed-cluster/two-phase-commit.js';
 import type { NodeSlot } from './node-slot.js';
 import { ClusterClock } from './peers/cluster-clock.js';
 import { HealthMonitor } from './peers/health-monitor.js';
@@ -145,7 +146,12 @@ export class Node implements SessionDeps {
     const { engine, binlog, checkpointer, replicas, peers } = this;
     const shared = { env, files, fatal, engine, binlog, checkpointer, replicas, node: this };
     const tracer = Tracer.create(runtime);
-    this.distTxns = new Transactions({ ...shared, stateMachine, settings: settings.slot });
+    this.distTxns = new Transactions({
+      createTwoPhaseCommit: (node) => new TwoPhaseCommit(node),
+      ...shared,
+      stateMachine,
+      settings: settings.slot,
+    });
     this.longScripts = new LongScripts(env, this, peers);
     this.forwarder = new Forwarder(env, peers, replicas, this, settings.router, tracer);
     this.pubsub = new PubSub(env, peers, this, view.settings);

@@ -17,7 +17,6 @@ import { ReadOnlyFastPath } from '../../slot/read-only-fast-path.js';
 import type { SlotRequest } from '../../slot/requests/request.js';
 import { ScanCursors } from '../../slot/state/scan/cursors.js';
 import { SlotState } from '../../slot/state/slot-state.js';
-import { TwoPhaseCommit } from '../mixed-cluster/two-phase-commit.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { DistTxnDriver } from '../replicas/deps.js';
@@ -37,9 +36,18 @@ import { knowsTables, type PendingTxn } from './pending-txn.js';
 import { SlotAvailability } from './slot-availability.js';
 import { checkSpace } from './space-check.js';
 import { formatTables } from './txn-id.js';
+import type { TxnNode } from './txn-node.js';
 import { refuse, TxnQueue, type TxnQueueDeps } from './txn-queue.js';
 
+/** The commit protocol of a mixed cluster (`node/mixed-cluster/two-phase-commit.ts`). */
+interface TwoPhaseProtocol extends Pick<DistTxnDriver, 'checkTxnStatus'> {
+  start(): void;
+  close(): void;
+  begin(topology: TopologyView, first: PendingTxn): Participants;
+}
+
 export interface TransactionsDeps {
+  createTwoPhaseCommit(node: TxnNode): TwoPhaseProtocol;
   readonly env: Env;
   readonly replicas: Replicas;
   readonly stateMachine: StateMachine<Reply>;
@@ -67,7 +75,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
   private readonly queues = new Map<number, TxnQueue>();
   private readonly availability: SlotAvailability;
   private readonly recovery: PartRecovery;
-  private readonly twoPhase: TwoPhaseCommit;
+  private readonly twoPhase: TwoPhaseProtocol;
   /** Remembers which commands and scripts turned out to write when they were tried as reads. */
   private readonly readOnlyFastPath = new ReadOnlyFastPath();
   /** The SCAN cursors that span slots. No group has the id 0, so a SCAN outside a transaction starts over at one. */
@@ -84,7 +92,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     this.proposalBytesMax = deps.settings.raft.proposalBytesMax;
     this.availability = new SlotAvailability(this);
     this.recovery = new PartRecovery(this);
-    this.twoPhase = new TwoPhaseCommit(this);
+    this.twoPhase = deps.createTwoPhaseCommit(this);
   }
 
   start(): void {

@@ -3,6 +3,7 @@
  * converged, every queue of every node must be empty. Without this check, a stuck request would look like an
  * idle cluster.
  */
+import type { TwoPhaseCommit } from '../../../src/node/mixed-cluster/two-phase-commit.js';
 import type { Node } from '../../../src/node/node.js';
 import { COMMITTED_PREFIX, listParts } from '../../../src/slot/txn/part.js';
 import { listTxnRecords } from '../../../src/slot/txn/txn-records.js';
@@ -18,7 +19,7 @@ export function pendingWork(node: Node): readonly string[] {
   note('batches being written to disk', node['store']['scheduler']['batchesInFlight']);
   note('slots that wait to propose', node['store']['scheduler']['waitingToPropose'].size);
   note('transactions', node['distTxns']['pendingCount']);
-  note('two-phase commits in progress', node['distTxns']['twoPhase']['inProgress'].size);
+  note('two-phase commits in progress', (node['distTxns']['twoPhase'] as TwoPhaseCommit)['inProgress'].size);
   for (const slot of node.replicas.all) {
     const { groupId } = slot.descriptor;
     note(`requests of group ${groupId}`, slot.requests.outstanding);
