@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { Grants } from '../../src/slot/txn/grants.js';
+import { Grants } from '../../src/slot/requests/grants.js';
 import { listTxnRecords } from '../../src/slot/txn/txn-records.js';
 import { PREVIOUS_LEVEL, raiseLevel } from './mixed-cluster.js';
 import { type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';

@@ -37,10 +37,10 @@ async function writeKeys(cluster: ScriptedFailover): Promise<void> {
   const isReplicated = () => sim.groupIds().every((groupId) => sim.replicasOf(groupId).length === 3);
   await sim.wait('three replicas', WAIT_MS_MAX, isReplicated);
   await cluster.settle();
-  // A pipeline would be a transaction, whose records are deleted by later entries.
-  const client = cluster.connect();
-  for (const key of KEYS) await client.run(`SET ${key} ${key}`);
+  await cluster.connect().run(...KEYS.map((key) => `SET ${key} ${key}`));
   await cluster.lead(2);
+  // Every node reports to the new PM leader, and the pipeline's transaction records are deleted.
+  await cluster.pass(CHANGE_MS);
 }
 
 function loseOtherMachines({ sim }: ScriptedFailover): void {

@@ -1,11 +1,11 @@
-/** Tests a slot's grant, and the parts that are logged under it (`slot/txn/grants.ts`). */
+/** Tests a slot's grant, and the parts that are logged under it (`slot/requests/grants.ts`). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { PartCommand } from '../../src/slot/model/internal-commands.js';
 import { encodeEntry } from '../../src/slot/model/log-entry.js';
+import { GRANT_IDLE_MS_MAX, type GrantRequest } from '../../src/slot/requests/grants.js';
 import { encodeWriteSet } from '../../src/slot/state/write-set.js';
-import { GRANT_IDLE_MS_MAX, type GrantRequest } from '../../src/slot/txn/grants.js';
 import { encodeChanges } from '../../src/slot/txn/part.js';
 import { GroupHarness, type Member } from './group-harness.js';
 

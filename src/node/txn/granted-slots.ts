@@ -1,13 +1,13 @@
 /**
- * The participants of an attempt that holds the grants of its slots (`slot/txn/grants.ts`), and commits in one round
+ * The participants of an attempt that holds the grants of its slots (`slot/requests/grants.ts`), and commits in one round
  * (`node/txn/commit.ts`). Each attempt has its own id, and asks each slot at most once.
  */
 import { every, type Timer } from '../../runtime/env.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import { isByRange } from '../../slot/model/table-layout.js';
+import { GRANT_IDLE_MS_MAX } from '../../slot/requests/grants.js';
 import type { BusyReason, Writer } from '../../slot/requests/request.js';
-import { GRANT_IDLE_MS_MAX } from '../../slot/txn/grants.js';
 import { maxOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { RouteOutcome } from '../routing/route.js';

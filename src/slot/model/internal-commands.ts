@@ -34,7 +34,7 @@ export type InternalCommand =
   | IndexCommand
   | LoadCommand;
 
-/** The commands of a transaction that change only the leader's memory (`slot/txn/grants.ts`). */
+/** The commands of a transaction that change only the leader's memory (`slot/requests/grants.ts`). */
 export type GrantControlCommand =
   | GrantCommand
   | { readonly kind: 'release'; readonly txnId: string }

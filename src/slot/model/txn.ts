@@ -258,7 +258,7 @@ export interface View {
   readonly taskResult?: unknown;
 }
 
-/** What a transaction on another node needs to know about a slot whose grant it holds (`slot/txn/grants.ts`). */
+/** What a transaction on another node needs to know about a slot whose grant it holds (`slot/requests/grants.ts`). */
 export interface GrantedSlot {
   /** The timestamp of the last entry. */
   readonly stampMs: number;

@@ -9,7 +9,7 @@
  * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
  *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
  * - A request whose keys nothing else checks against the locks (`hasUncheckedKeys`) waits like FLUSHDB.
- * - All writes wait while a transaction holds or awaits the slot's grant (`slot/txn/grants.ts`), unless it is a busy script.
+ * - All writes wait while a transaction holds or awaits the slot's grant (`slot/requests/grants.ts`), unless it is a busy script.
  *
  * Locks are taken by the parts of cross-slot transactions and, in a mixed cluster, by `lock` commands.
  *
@@ -38,9 +38,9 @@ import {
   type RequestBody,
 } from '../model/request-body.js';
 import type { StateMachine } from '../model/state-machine.js';
-import { Grants } from '../txn/grants.js';
 import type { KeyLocks } from '../txn/key-locks.js';
 import { lazyLocksOf } from '../txn/part.js';
+import { Grants } from './grants.js';
 import type { PendingRequest, PendingWrite } from './pending-request.js';
 import type { RejectionReason, SlotRequest } from './request.js';
 import type { ServedSlot } from './served-slot.js';

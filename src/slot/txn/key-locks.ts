@@ -82,7 +82,7 @@ function locksInRecord(
 }
 
 export class KeyLocks {
-  /** The transaction that holds this leader's grant (`slot/txn/grants.ts`). */
+  /** The transaction that holds this leader's grant (`slot/requests/grants.ts`). */
   grantee: string | undefined;
   /** The applied locks, by transaction id. */
   private readonly applied = new LockTable<string>();

@@ -1,7 +1,7 @@
 /** Focused scenarios for transactions (docs/internals/transactions.md). */
 import type { Random } from '../../../src/runtime/random.js';
 import { groupIdOfKey, slotAfter, slotOfKey } from '../../../src/slot/model/table-layout.js';
-import { GRANT_IDLE_MS_MAX } from '../../../src/slot/txn/grants.js';
+import { GRANT_IDLE_MS_MAX } from '../../../src/slot/requests/grants.js';
 import { COMMITTED_PREFIX, listParts } from '../../../src/slot/txn/part.js';
 import { areOperationsDone } from '../admin-operations.js';
 import { misroute } from '../misrouting.js';

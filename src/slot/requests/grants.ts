@@ -13,9 +13,9 @@
 import type { Timer } from '../../runtime/env.js';
 import type { GrantCommand } from '../model/internal-commands.js';
 import type { Interval } from '../model/position.js';
-import { isExpectedRange } from '../requests/range-check.js';
-import type { BusyReason, RejectionReason } from '../requests/request.js';
-import type { ServedSlot } from '../requests/served-slot.js';
+import { isExpectedRange } from './range-check.js';
+import type { BusyReason, RejectionReason } from './request.js';
+import type { ServedSlot } from './served-slot.js';
 
 export interface GrantRequest extends Pick<GrantCommand, 'txnId' | 'startedAtMs' | 'isAlone' | 'countsKeys'> {
   readonly expectedRange: Interval | undefined;
