@@ -112,21 +112,12 @@ export class CommandCalls implements CommandExecutor {
   }
 
   call(argv: Args): Reply {
-    const { policy, environment } = this;
+    const { policy } = this;
     if (policy.kind === 'interrupt') {
       const isCheckDue = ++this.callsStarted % CALLS_PER_SLICE_CHECK === 0;
       if (isCheckDue && policy.suspension.shouldYield()) throw new SliceEnded();
     }
-    if (policy.kind !== 'suspend' || environment.kind === 'read') return this.checkAndRun(argv);
-    const savepoint = environment.view.savepoint();
-    try {
-      const reply = this.checkAndRun(argv);
-      savepoint.release();
-      return reply;
-    } catch (thrown) {
-      savepoint.rollBack();
-      throw thrown;
-    }
+    return this.checkAndRun(argv);
   }
 
   private checkAndRun(originalArgv: Args): Reply {
@@ -240,20 +231,19 @@ export class CommandCalls implements CommandExecutor {
       savepoint?.release();
       return reply;
     } catch (thrown) {
-      if (thrown instanceof PageFault) return this.continueSpeculatively(thrown, execute, savepoint);
-      if (!(thrown instanceof CommandError)) throw thrown;
       savepoint?.rollBack();
+      if (thrown instanceof PageFault) return this.continueSpeculatively(thrown, execute);
+      if (!(thrown instanceof CommandError)) throw thrown;
       return error(thrown.message);
     }
   }
 
-  private continueSpeculatively(fault: PageFault, execute: () => Reply, savepoint?: Savepoint): Reply {
+  private continueSpeculatively(fault: PageFault, execute: () => Reply): Reply {
     const needsOnlyKeyData = fault.needs.every(({ kind }) => kind === 'record' || kind === 'page');
     if (!needsOnlyKeyData || fault.isInOtherView || this.policy.kind === 'suspend') throw fault;
     // Merging the needs would lose what a subclass tells `Suspension.load`.
     if (this.policy.kind === 'interrupt' && fault.constructor !== PageFault) throw fault;
     pushAll(this.missingPages, fault.needs);
-    savepoint?.rollBack();
     try {
       return this.environment.view.dryRun(execute);
     } catch (thrown) {

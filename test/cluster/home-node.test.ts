@@ -27,7 +27,7 @@ async function findHome(observer: number, slots: number, except?: number) {
 test('the home counts cross-slot transactions, their waits for locks and their retries', async () => {
   const home = await findHome(1, 4);
   const clients = await Promise.all([1, 2, 3, 1, 2, 3].map((node) => cluster.connect(node, WAIT_MS_MAX)));
-  // The key `c` is undeclared and in a third slot, so the script runs again once it has been locked.
+  // The key `c` is undeclared and in a third slot, which does not make the script run again.
   const script = "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2]) return redis.call('INCR', 'c')";
   await Promise.all(
     clients.map(async (client) => {
@@ -43,7 +43,7 @@ test('the home counts cross-slot transactions, their waits for locks and their r
     assert.ok(info.includes(`${name}:${count}\\r`), `${name} is ${count}, but INFO says ${info}`);
     counts.push(count);
   }
-  assert.ok(counts[0]! >= 60 && counts[1]! > 0 && counts[2]! > 0, `${counts}`);
+  assert.ok(counts[0]! >= 60 && counts[1] === 0 && counts[2]! > 0, `${counts}`);
 });
 
 test('the slots stay together through a split and a failover', async () => {

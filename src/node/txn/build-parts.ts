@@ -6,6 +6,7 @@ import type { KeyRecord } from '../../slot/model/txn.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { keySize } from '../../slot/state/usage/key-size.js';
 import { encodeWriteSet, type GenerationChanges } from '../../slot/state/write-set.js';
+import { pageSize } from '../../slot/tree/page.js';
 import type { Changes, KeyEffects } from '../../slot/txn/part.js';
 import { sumOf } from '../../util/lists.js';
 import type { TableTxn } from './table-txn.js';
@@ -67,7 +68,8 @@ function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, 
     const key = fromKeyName(name);
     const changes = bySlot.getOrInsertComputed(groupIdOfKey(txn.table, key), emptyChanges);
     const generation = generationOf(record);
-    const bytes = generation === undefined ? keySize(name, record) : Number.POSITIVE_INFINITY;
+    const pages = generation && pagesByGeneration.get(generation.name);
+    const bytes = generation === undefined ? keySize(name, record) : sizeOfPages(pages);
     if (logsEffects && bytes > SMALL_RECORD_BYTES && !txn.needRows.has(name)) {
       effectsByName ??= Map.groupBy(txn.effects, (effect) => effect.name);
       const commands = effectsByName.get(name)!.map(({ argv }) => argv);
@@ -77,7 +79,6 @@ function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, 
       }
     }
     changes.records.set(name, record);
-    const pages = generation && pagesByGeneration.get(generation.name);
     if (pages !== undefined) changes.generations.push(pages);
   }
   return bySlot;
@@ -85,6 +86,13 @@ function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, 
 
 function emptyChanges(): SlotChanges {
   return { records: new Map(), generations: [], effects: [] };
+}
+
+function sizeOfPages(changes: GenerationChanges | undefined): number {
+  return sumOf(
+    [...(changes?.pages.values() ?? [])],
+    (page) => SMALL_RECORD_BYTES + (page ? pageSize(page) : 0),
+  );
 }
 
 function sizeOf(argv: Argv): number {

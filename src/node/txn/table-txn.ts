@@ -60,6 +60,8 @@ const NO_ENTRY = 0;
 const WHOLE_TABLE: ScanRange = { from: 0, count: 0 };
 /** In a table that is sharded by hash, a scan position is the hash slot times this, plus a second hash. */
 const POSITIONS_PER_HASH = 2 ** 32;
+/** Beyond this, a key's rows are logged, so that overwriting a value many times takes bounded memory. */
+const KEY_EFFECT_BYTES_MAX = 32 << 20;
 const CLEAR_BATCH_KEYS = 1000;
 const NEEDS_UPGRADE = 'ERR the command cannot run in a cross-slot transaction until all nodes are upgraded';
 
@@ -101,6 +103,8 @@ export class TableTxn extends WriteTxn implements Buffering {
   /** The keys that something other than an effect has changed. It need not shrink in a rollback. */
   readonly needRows = new Set<string>();
   addedBytes = 0;
+  /** The size of each key's effects, counted only once the batch is large. */
+  private readonly lateEffectBytes = new Map<string, number>();
   private hasWritten = false;
   private effect: { readonly name: string; hasWritten: boolean } | undefined;
   private lastRead: { key: Buffer; participant: Participant } | undefined;
@@ -294,14 +298,21 @@ export class TableTxn extends WriteTxn implements Buffering {
     this.effect = effect;
     try {
       const result = run();
-      if (effect.hasWritten) {
-        this.effects.push({ name: effect.name, argv });
-        this.addedBytes += effectBytes(argv);
-      }
+      if (effect.hasWritten && !this.needRows.has(effect.name)) this.addEffect(effect.name, argv);
       return result;
     } finally {
       this.effect = undefined;
     }
+  }
+
+  private addEffect(name: string, argv: Argv): void {
+    const bytes = effectBytes(argv);
+    this.effects.push({ name, argv });
+    this.addedBytes += bytes;
+    if (this.addedBytes < KEY_EFFECT_BYTES_MAX) return;
+    const total = (this.lateEffectBytes.get(name) ?? 0) + bytes;
+    this.lateEffectBytes.set(name, total);
+    if (total > KEY_EFFECT_BYTES_MAX) this.needRows.add(name);
   }
 
   /** Must be called whenever a command draws a random number. */
