@@ -247,6 +247,3 @@ for (const slots of [1, 8]) {
     removeDirectory(directory);
   });
 }
-
-// Exit explicitly. Otherwise Node 20 may spin forever, waiting for proxy connections that were reset.
-process.once('exit', () => process.exit());
