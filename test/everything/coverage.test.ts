@@ -29,7 +29,7 @@ const COVERED: Partial<Record<Feature | EventKind | DataType | 'every seed', str
   'every seed': 'FEATURE CLUSTER_CLOCK GetCluster ListNodes ListSlots ListOperations Verify FAST_DIGEST',
   stream: 'STREAMS_8 XDELEX_PENDING',
   bloom: 'PROBABILISTIC_TYPES',
-  transactions: 'PATTERN_CLAIMS',
+  transactions: 'PATTERN_CLAIMS PARTS',
   indexes: 'SEGMENTS',
   hash: 'UNCHANGED_HASH_WRITES HGETEX_DELETION',
   'size limits': 'TABLE_LIMITS SetTableLimit',
