@@ -240,7 +240,10 @@ export class LockQueue<R> {
   }
 
   private waitsForGrant(body: RequestBody): boolean {
-    return this.grants.blocksWrites && !(body.kind === 'step' && completesTxn(body.command));
+    if (!this.grants.blocksWrites || body.kind !== 'step') return this.grants.blocksWrites;
+    // The grant may be waiting for a merge, which waits for the commits to be forgotten.
+    if (body.command.kind === 'forgetParts') return this.locks.grantee !== undefined;
+    return !completesTxn(body.command);
   }
 
   /**

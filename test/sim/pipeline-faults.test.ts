@@ -1,0 +1,28 @@
+/**
+ * What a client sees when its pipelines meet messages, merges and leadership transfers. The keys `a` and `b` are in
+ * different slots.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { COMMITTED_PREFIX, listParts } from '../../src/slot/txn/part.js';
+import { withScriptedFailover } from './scripted-failover.js';
+
+test('a transaction that waits for a merge does not keep the slot from forgetting its commits', () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.lead(1);
+    const client = cluster.connect();
+    await client.run('MSET a 1 b 1');
+    await cluster.pass(10);
+    const { state, admission } = cluster.leaders[1]!;
+    const hasCommits = (): boolean => listParts(state.internal, COMMITTED_PREFIX).length > 0;
+    assert.ok(hasCommits());
+    // A merge does this, and then waits for the records to be deleted.
+    admission.lockQueue.close();
+    client.send('MSET a 2 b 2');
+    await cluster.pass(5);
+    for (; hasCommits(); await cluster.pass(0.05))
+      assert.ok(admission.lockQueue.grants.blocksWrites, 'the transaction had to give up first');
+    assert.equal(cluster.sim.machines[0]!.node!.replicas.stats.lockWaits, 0);
+    admission.lockQueue.reopen();
+    assert.deepEqual(await client.replies(), ['OK']);
+  }));
