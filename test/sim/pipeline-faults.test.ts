@@ -26,3 +26,21 @@ test('a transaction that waits for a merge does not keep the slot from forgettin
     admission.lockQueue.reopen();
     assert.deepEqual(await client.replies(), ['OK']);
   }));
+
+test('a commit is resolved without recovery if a slot transfers its leadership meanwhile', () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    const client = cluster.connect();
+    for (const delayMs of [0.25, 0.5, 0.75, 1]) {
+      await cluster.lead(1);
+      client.send('MSET a 1 b 1');
+      await cluster.pass(delayMs);
+      cluster.leaders[1]!.transferLeadershipTo(cluster.nodeId(3));
+      assert.deepEqual(await client.replies(), ['OK']);
+      // Recovery takes at least one sweep interval, which is longer.
+      await cluster.pass(100);
+      assert.deepEqual(
+        cluster.leaders.map(({ state }) => state.locks.hasNoLockHolders),
+        [true, true],
+      );
+    }
+  }));

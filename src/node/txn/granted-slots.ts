@@ -235,9 +235,16 @@ export class GrantedSlots implements Participants {
         allowFollowerRead: false,
         deadlineMs,
       } as const;
-      return new Promise((done) =>
-        slot.execute({ ...request, body: internalBatch(command), precomputed: receipts, done }, 0),
-      );
+      return new Promise((resolve) => {
+        // Only a part is tied to this leader.
+        const done = (result: RouteOutcome): void =>
+          resolve(
+            command.kind !== 'part' && result.kind === 'rejected' && result.reason === 'notLeader'
+              ? this.send(groupId, 'write', command)
+              : result,
+          );
+        slot.execute({ ...request, body: internalBatch(command), precomputed: receipts, done }, 0);
+      });
     });
     this.release();
     return outcome;
