@@ -44,3 +44,21 @@ test('a commit is resolved without recovery if a slot transfers its leadership m
       );
     }
   }));
+
+test('the message of a script does not overtake an earlier PUBLISH', async () => {
+  for (const slots of [1, 2])
+    await withScriptedFailover({ slots }, async (cluster) => {
+      await cluster.lead(1);
+      const [client, subscriber] = [cluster.connect(), cluster.connect()];
+      await subscriber.run('HELLO 3');
+      subscriber.send('SUBSCRIBE c');
+      await cluster.pass(50);
+      const script = (message: number): string => `EVAL redis.call('publish','c',${message}) 0`;
+      await client.run('SET a 1', 'PUBLISH c 1', script(2), 'PUBLISH c 3', 'MULTI', script(4), 'EXEC');
+      await cluster.pass(50);
+      assert.deepEqual(
+        subscriber.pushes.slice(1),
+        ['1', '2', '3', '4'].map((message) => ['message', 'c', message]),
+      );
+    });
+});

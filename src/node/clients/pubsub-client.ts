@@ -5,7 +5,7 @@
  * after it. Messages on those channels follow, so a client never receives a message before the confirmation.
  *
  * PUBLISH is sent only after the connection's earlier requests have completed, so a subscriber that receives
- * the message can read what was written before it. Later requests do not wait for PUBLISH.
+ * the message can read what was written before it. Of the later requests, only scripts wait for PUBLISH.
  */
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Request } from '../../commands/core/command-table.js';

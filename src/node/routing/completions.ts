@@ -14,6 +14,10 @@ export class Completions {
   private open = 0;
   private readonly waiters = new Queue<Waiter>();
 
+  get hasWaiters(): boolean {
+    return this.waiters.length > 0;
+  }
+
   start(): number {
     this.open++;
     return ++this.lastSequence;

@@ -21,7 +21,14 @@ import type { Router } from './router.js';
 import { type Patience, sendDistTxn } from './send-dist-txn.js';
 import type { SessionQueue } from './session-queue.js';
 import type { SessionWrites } from './session-writes.js';
-import { type PipelineClient, planUnit, slotRequestOf, type Unit, withWatchConflict } from './unit.js';
+import {
+  type PipelineClient,
+  planUnit,
+  slotRequestOf,
+  type Unit,
+  type UnitCommand,
+  withWatchConflict,
+} from './unit.js';
 
 /** A batch takes no more units once their arguments have this size. */
 const BATCH_BYTES_TARGET = 1 << 20;
@@ -76,6 +83,8 @@ export class Pipeline {
   }
 
   add(unit: Unit): void {
+    // A script's messages must not overtake a PUBLISH that waits in `whenCompleted`.
+    if (this.completions.hasWaiters && unit.commands.some(isScriptCall)) this.runTask((end) => end());
     unit.sequence = this.completions.start();
     const { isIdle } = this;
     const isOnlySlot = unit.groupId !== undefined && unit.commands[0]?.table.slots === 1;
@@ -99,7 +108,7 @@ export class Pipeline {
     this.advance();
   }
 
-  /** Calls `run` when everything submitted so far has completed. Later commands do not wait for it. */
+  /** Calls `run` when everything submitted so far has completed. Of the later commands, only scripts wait for it. */
   whenCompleted(run: () => void): void {
     this.completions.afterAll(run);
   }
@@ -307,6 +316,10 @@ export class Pipeline {
 
 function isBatchable({ isAlone, watched }: Unit): boolean {
   return !isAlone && watched.length === 0;
+}
+
+function isScriptCall({ request }: UnitCommand): boolean {
+  return request.spec.scripts?.kind === 'call';
 }
 
 function sizeOf({ commands }: Unit): number {
