@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { COMMITTED_PREFIX, listParts } from '../../src/slot/txn/part.js';
+import { sha1Hex } from '../../src/util/hashes.js';
 import { withScriptedFailover } from './scripted-failover.js';
 
 test('a transaction that waits for a merge does not keep the slot from forgetting its commits', () =>
@@ -62,3 +63,11 @@ test('the message of a script does not overtake an earlier PUBLISH', async () =>
       );
     });
 });
+
+test('SCRIPT EXISTS does not see the later commands of its pipeline', () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.lead(1);
+    const exists = `SCRIPT EXISTS ${sha1Hex(Buffer.from('return(7)'))}`;
+    const replies = await cluster.connect(2).run(exists, 'EVAL return(7) 0', exists, 'SCRIPT FLUSH', exists);
+    assert.deepEqual(replies, [[0], 7, [1], 'OK', [0]]);
+  }));

@@ -192,6 +192,8 @@ const exists = {
   ...flagsAndCategories('scripting', ['noscript']),
   policy: { request: 'all_shards', response: 'agg_logical_and' },
   scripts: { kind: 'exists' },
+  // The reply includes the node's cache, which later commands change as soon as they start.
+  pausesPipeline: true,
   read(view, args) {
     const names = args
       .slice(2)
