@@ -235,7 +235,9 @@ export class Execution implements Suspension {
     const { notices } = txn;
     for (let at = noticeCount; at < notices.length; at++)
       if ('event' in notices[at]!) notices[at] = { ...notices[at]!, writer: this.source.session };
-    if (txn.takeWrites() || notices.length > noticeCount) this.writeCount++;
+    if (notices.length > noticeCount) this.writeCount++;
+    // COPY may change only another table.
+    for (const each of this.txns.values()) if (each.takeWrites()) this.writeCount++;
   }
 
   private endCommand(txn: TableTxn): void {
