@@ -4,6 +4,10 @@ import { test } from 'node:test';
 import { ASYNC_TABLE } from './async-workload.js';
 import { asyncTable, withScriptedFailover } from './scripted-failover.js';
 
+/** The test client separates arguments with spaces. */
+const script = (code: string, ...keys: string[]): string =>
+  ['EVAL', code.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');
+
 test('a COPY that changes only another database is committed', () =>
   withScriptedFailover({ slots: 2, asyncTable: asyncTable(1) }, async (cluster) => {
     const { tableId } = cluster.sim.placement.topology!.tables.find(({ name }) => name === ASYNC_TABLE)!;
@@ -12,3 +16,18 @@ test('a COPY that changes only another database is committed', () =>
     assert.deepEqual(await client.run(`COPY a b DB ${tableId}`), [1]);
     assert.deepEqual(await client.run(`SELECT ${ASYNC_TABLE}`, 'GET b'), ['OK', '1']);
   }));
+
+for (const slots of [1, 2])
+  test(`a flush in a transaction invalidates all keys of a BCAST client, with ${slots} slots`, () =>
+    withScriptedFailover({ slots }, async (cluster) => {
+      const [writer, tracker] = [cluster.connect(1), cluster.connect(2)];
+      await tracker.run('HELLO 3', 'CLIENT TRACKING ON BCAST PREFIX a');
+      for (const flush of ['FLUSHDB', script(`return redis.call('FLUSHDB')`)]) {
+        await writer.run('MSET a 1 b 1');
+        await cluster.pass(300);
+        const earlier = tracker.pushes.length;
+        await writer.run(flush);
+        await cluster.pass(100);
+        assert.deepEqual(tracker.pushes.slice(earlier), [['invalidate', null]], flush);
+      }
+    }));

@@ -19,7 +19,13 @@ import {
 } from '../../slot/model/long-running-commands.js';
 import type { Outcome, StateMachine, Suspension } from '../../slot/model/state-machine.js';
 import { groupIdAt, groupIdOfKey } from '../../slot/model/table-layout.js';
-import { PageFault, type PageNeed, type Savepoint, type WriteContext } from '../../slot/model/txn.js';
+import {
+  ANY_KEY,
+  PageFault,
+  type PageNeed,
+  type Savepoint,
+  type WriteContext,
+} from '../../slot/model/txn.js';
 import { firstWatchedExpiryMs } from '../../slot/requests/watch-check.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -234,7 +240,8 @@ export class Execution implements Suspension {
     savepoint.release();
     const { notices } = txn;
     for (let at = noticeCount; at < notices.length; at++)
-      if ('event' in notices[at]!) notices[at] = { ...notices[at]!, writer: this.source.session };
+      if ('event' in notices[at]! && notices[at] !== ANY_KEY)
+        notices[at] = { ...notices[at]!, writer: this.source.session };
     if (notices.length > noticeCount) this.writeCount++;
     // COPY may change only another table.
     for (const each of this.txns.values()) if (each.takeWrites()) this.writeCount++;

@@ -18,7 +18,7 @@ import type { InternalRecords } from '../model/internal-records.js';
 import { decodeArgv, decodeList, encodeArgv } from '../model/list-codec.js';
 import { EVERY_KEY, type KeyLockSet, type LockMode } from '../model/lock-table.js';
 import type { Argv } from '../model/state-machine.js';
-import type { Notice } from '../model/txn.js';
+import { ANY_KEY, type Notice } from '../model/txn.js';
 
 /** A key is changed either by the write set, which has its new rows, or by effects. */
 export interface Changes {
@@ -90,6 +90,7 @@ function decodeNotice(input: ByteReader): Notice {
     throw new FormatError('invalid notice in a transaction');
   if (kind > 0) return { channel: args[0]!, payload: args[1]!, isSharded: kind === 2 };
   const [eventClass, event, writer] = args.slice(1).map(String) as [string, string, string];
+  if (eventClass === ANY_KEY.eventClass && event === ANY_KEY.event) return ANY_KEY;
   return { key: args[0]!, eventClass, event, ...(writer !== '' && { writer }) };
 }
 
