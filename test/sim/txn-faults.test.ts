@@ -31,3 +31,12 @@ for (const slots of [1, 2])
         assert.deepEqual(tracker.pushes.slice(earlier), [['invalidate', null]], flush);
       }
     }));
+
+test('a script that overwrites a large value many times logs it once', () =>
+  withScriptedFailover({}, async (cluster) => {
+    const client = cluster.connect();
+    // Together, the values exceed the size of an entry.
+    const code = `for i = 1, 20 do redis.call('SET', 'a', string.rep('x', 100000) .. i) end return 1`;
+    assert.deepEqual(await client.run(script(code, 'a')), [1]);
+    assert.deepEqual(await client.run('STRLEN a', 'GETRANGE a -3 -1'), [100_002, 'x20']);
+  }));

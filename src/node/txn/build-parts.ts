@@ -6,12 +6,15 @@ import type { KeyRecord } from '../../slot/model/txn.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { keySize } from '../../slot/state/usage/key-size.js';
 import { encodeWriteSet, type GenerationChanges } from '../../slot/state/write-set.js';
+import { pageSize } from '../../slot/tree/page.js';
 import type { Changes, KeyEffects } from '../../slot/txn/part.js';
 import { sumOf } from '../../util/lists.js';
 import type { TableTxn } from './table-txn.js';
 
 /** Writing a small record costs a replica less than running even one command, and needs no read. */
 const SMALL_RECORD_BYTES = 512;
+/** Smaller effects are not worth the time that measuring the changed pages takes. */
+const LARGE_EFFECTS_BYTES = 64 * 1024;
 const NO_CHANGES = encodeWriteSet({ records: new Map(), generations: [] }, 0)!;
 
 interface SlotChanges {
@@ -67,20 +70,28 @@ function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, 
     const key = fromKeyName(name);
     const changes = bySlot.getOrInsertComputed(groupIdOfKey(txn.table, key), emptyChanges);
     const generation = generationOf(record);
+    const pages = generation && pagesByGeneration.get(generation.name);
     const bytes = generation === undefined ? keySize(name, record) : Number.POSITIVE_INFINITY;
     if (logsEffects && bytes > SMALL_RECORD_BYTES && !txn.needRows.has(name)) {
       effectsByName ??= Map.groupBy(txn.effects, (effect) => effect.name);
       const commands = effectsByName.get(name)!.map(({ argv }) => argv);
-      if (sumOf(commands, sizeOf) + SMALL_RECORD_BYTES < bytes) {
+      const effectBytes = sumOf(commands, sizeOf);
+      if (effectBytes + SMALL_RECORD_BYTES < bytes && !dwarfsPages(effectBytes, pages)) {
         changes.effects.push({ key, commands });
         continue;
       }
     }
     changes.records.set(name, record);
-    const pages = generation && pagesByGeneration.get(generation.name);
     if (pages !== undefined) changes.generations.push(pages);
   }
   return bySlot;
+}
+
+/** Returns true if the effects are much larger than the changed pages, as when a value is overwritten repeatedly. */
+function dwarfsPages(effectBytes: number, changes: GenerationChanges | undefined): boolean {
+  if (effectBytes < LARGE_EFFECTS_BYTES) return false;
+  const pages = [...(changes?.pages.values() ?? [])];
+  return effectBytes > 2 * sumOf(pages, (page) => (page === undefined ? 0 : pageSize(page)));
 }
 
 function emptyChanges(): SlotChanges {
