@@ -40,3 +40,19 @@ test('a script that overwrites a large value many times logs it once', () =>
     assert.deepEqual(await client.run(script(code, 'a')), [1]);
     assert.deepEqual(await client.run('STRLEN a', 'GETRANGE a -3 -1'), [100_002, 'x20']);
   }));
+
+test('a steady stream of transactions does not starve a write to one of their keys', () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.placeLeaders([1, 2]);
+    const clients = Array.from({ length: 60 }, (_, at) => cluster.connect(1 + (at % 3)));
+    const writer = cluster.connect();
+    const transaction = script(`redis.call('INCR', 'a') return redis.call('INCR', 'b')`, 'a', 'b');
+    const count = 600;
+    for (let at = 0; at < count; at++) {
+      if (at === 100) writer.send('GETSET b 0');
+      clients[at % clients.length]!.send(transaction);
+      await cluster.pass(0.2);
+    }
+    const [earlier] = await writer.replies();
+    assert.ok(Number(earlier) < count / 2, `the write followed ${earlier} transactions`);
+  }));

@@ -43,6 +43,8 @@ export class Grants<R> {
   blocksWrites = false;
   /** Set if the holder is a script that has run for so long that nothing waits for it any more. */
   busyReason: BusyReason | undefined;
+  /** Incremented whenever a request becomes the next in line. */
+  turnCount = 0;
   private holder: GrantRequest | undefined;
   private usedAtMs = 0;
   private waiting: GrantRequest[] = [];
@@ -73,6 +75,14 @@ export class Grants<R> {
   /** Returns true if a request would be granted at once. */
   get isFree(): boolean {
     return !this.blocksWrites && this.isDrained && !this.slot.serving.proposals.hasWork;
+  }
+
+  /**
+   * Returns true if a write that arrived when `turnCount` had this value must wait. One that is older than the current
+   * turn goes first, because each transaction could otherwise lock its keys again.
+   */
+  blocksWriteSince(turnCount: number): boolean {
+    return this.holder !== undefined || (this.blocksWrites && turnCount === this.turnCount);
   }
 
   /** Postpones the expiry of the grant. */
@@ -147,6 +157,7 @@ export class Grants<R> {
   private startTurn(): void {
     const { env, raft, state, clock, serving } = this.slot;
     this.blocksWrites = true;
+    this.turnCount++;
     this.turn = { startMs: env.cachedMonotonicMs(), index: raft.lastIndex };
     if (this.waiting[0]!.countsKeys && state.expiry.nextMs <= clock.nowMs())
       serving.activeExpiry.requestClockEntry();

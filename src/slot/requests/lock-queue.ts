@@ -9,7 +9,8 @@
  * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
  *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
  * - A request whose keys nothing else checks against the locks (`hasUncheckedKeys`) waits like FLUSHDB.
- * - All writes wait while a transaction holds or awaits the slot's grant (`slot/requests/grants.ts`), unless it is a busy script.
+ * - All writes wait while a transaction holds the slot's grant (`slot/requests/grants.ts`), unless it is a busy script. New
+ *   writes also wait while one awaits it.
  *
  * Locks are taken by the parts of cross-slot transactions and, in a mixed cluster, by `lock` commands.
  *
@@ -57,6 +58,8 @@ interface QueueEntry<R> {
   /** Whether all keys of the slot must be free at the same time. */
   readonly needsAllKeys: boolean;
   readonly wasOvertaken: boolean;
+  /** `Grants.turnCount` when the request arrived. */
+  readonly turnCount: number;
   hasWaitedForLock: boolean;
   /**
    * Ordinal (sequence number, in order of acquisition) of the newest lock when the request arrived. Undefined
@@ -169,7 +172,16 @@ export class LockQueue<R> {
     const needsAllKeys =
       (pending.kind === 'write' && this.coversWholeSlot(body)) || this.hasUncheckedKeys(body);
     const lockRequest = lockRequestOf(body);
-    return { pending, lockRequest, needsAllKeys, wasOvertaken, hasWaitedForLock: false, newestLock };
+    const { turnCount } = this.grants;
+    return {
+      pending,
+      lockRequest,
+      needsAllKeys,
+      wasOvertaken,
+      turnCount,
+      hasWaitedForLock: false,
+      newestLock,
+    };
   }
 
   private check(entry: QueueEntry<R>): void {
@@ -225,7 +237,7 @@ export class LockQueue<R> {
     const { body, kind, session, allowFollowerRead } = entry.pending.request;
     if (!allowFollowerRead && !this.slot.isLeaderUpToDate) return false;
     entry.newestLock ??= this.locks.newestOrdinal;
-    if (kind === 'write' && this.waitsForGrant(body)) return false;
+    if (kind === 'write' && this.waitsForGrant(body, entry.turnCount)) return false;
     if (lockRequest === undefined && ignoresLocks(body)) return true;
     if (this.sessions.has(session)) return false;
     if (lockRequest !== undefined) {
@@ -239,8 +251,8 @@ export class LockQueue<R> {
     return !this.isWriteBlocked(body, lockRequest, ignoreReleasing);
   }
 
-  private waitsForGrant(body: RequestBody): boolean {
-    return this.grants.blocksWrites && !(body.kind === 'step' && completesTxn(body.command));
+  private waitsForGrant(body: RequestBody, turnCount: number): boolean {
+    return this.grants.blocksWriteSince(turnCount) && !(body.kind === 'step' && completesTxn(body.command));
   }
 
   /**
