@@ -1,6 +1,7 @@
 /** Regression tests for transactions on the node that runs them. The keys `a` and `b` are in different slots. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Slot } from '../../src/slot/slot.js';
 import { ASYNC_TABLE } from './async-workload.js';
 import { asyncTable, withScriptedFailover } from './scripted-failover.js';
 
@@ -55,4 +56,16 @@ test('a steady stream of transactions does not starve a write to one of their ke
     }
     const [earlier] = await writer.replies();
     assert.ok(Number(earlier) < count / 2, `the write followed ${earlier} transactions`);
+  }));
+
+test('each replica announces a stall before it resolves a large part', ({ mock }) =>
+  withScriptedFailover({ slots: 2, raft: { inflightBytesMax: 1 << 20 } }, async (cluster) => {
+    const announcers = new Set<unknown>();
+    mock.method(Slot.prototype, 'announceStall', function (this: Slot<unknown>) {
+      if (!this.state.locks.hasNoLockHolders) announcers.add(this);
+    });
+    const code = `for i = 1, 700 do redis.call('RPUSH', 'a', string.rep('x', 1000)) end return redis.call('INCR', 'b')`;
+    assert.deepEqual(await cluster.connect().run(script(code, 'a', 'b')), [1]);
+    await cluster.settle();
+    assert.equal(announcers.size, 3);
   }));

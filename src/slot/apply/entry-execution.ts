@@ -50,7 +50,7 @@ import { signatureOfNeeds } from '../state/pool/pins.js';
 import { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type GenerationCounter, WriteTxn } from '../state/write-txn.js';
-import { changesAppliedBy, keysOfWriteSet } from '../txn/part.js';
+import { changesAppliedBy, keysOfWriteSet, weightInState } from '../txn/part.js';
 import { IndexUpdater } from './index-updates.js';
 
 /**
@@ -146,7 +146,9 @@ export class EntryExecution<R> {
     /** Whether to generate keyspace events for the changed keys. */
     private readonly keyspaceEventsEnabled = false,
   ) {
-    this.stallAnnouncer = new StallAnnouncer(loopControl, stateMachine.weight);
+    this.stallAnnouncer = new StallAnnouncer(loopControl, stateMachine.weight, (command) =>
+      weightInState(command, state.internal),
+    );
     this.entry = decodeEntry(data, hooks?.proposed);
     this.replies = new Array(this.entry.bodies.length);
     this.generations = { index: index + state.ownership.generationOffset, allocated: 0 };

@@ -350,11 +350,16 @@ export function lockSetOf({ exclusive, shared }: LockCommand): KeyLockSet {
  * that it changes.
  */
 export function weightOfInternalCommand(command: InternalCommand): number {
-  if (command.kind === 'part') return Math.ceil(command.changes.length / BYTES_PER_CHANGE);
+  if (command.kind === 'part') return weightOfChanges(command.changes);
   if (command.kind === 'finish') return writeSetKeyCount(command.writeSet);
   return command.kind === 'commit'
     ? writeSetKeyCount(command.writeSet) + command.participants.length
     : keysOfInternalCommand(command).length;
+}
+
+/** Returns the cost of applying the encoded changes of a part, measured in arguments. */
+export function weightOfChanges(changes: Buffer): number {
+  return Math.ceil(changes.length / BYTES_PER_CHANGE);
 }
 
 /** Returns the number of keys that a write set changes, which is its first field. */

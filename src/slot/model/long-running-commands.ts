@@ -66,6 +66,7 @@ export class StallAnnouncer {
   constructor(
     private readonly loopControl: LoopControl,
     private readonly weigh = countArguments,
+    private readonly weighInternal = weightOfInternalCommand,
   ) {}
 
   /**
@@ -91,7 +92,7 @@ export class StallAnnouncer {
    */
   private measureUninterruptedWeight(body: RequestBody): number {
     if (body.kind === 'step') {
-      this.weight = weightOfInternalCommand(body.command);
+      this.weight = this.weighInternal(body.command);
       return this.weight;
     }
     const { kind, commands } = body;

@@ -13,7 +13,12 @@
  * A list starts with its length as a varint. `slot/state/write-set.ts` encodes write sets.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
-import { type InternalCommand, isOnlyPart } from '../model/internal-commands.js';
+import {
+  type InternalCommand,
+  isOnlyPart,
+  weightOfChanges,
+  weightOfInternalCommand,
+} from '../model/internal-commands.js';
 import type { InternalRecords } from '../model/internal-records.js';
 import { decodeArgv, decodeList, encodeArgv } from '../model/list-codec.js';
 import { EVERY_KEY, type KeyLockSet, type LockMode } from '../model/lock-table.js';
@@ -146,9 +151,20 @@ export function decodePartRecord(bytes: Buffer): PartRecord {
 /** Returns the changes that a command makes to keys, if it is a part or a resolution that makes any. */
 export function changesAppliedBy(command: InternalCommand, internal: InternalRecords): Changes | undefined {
   if (command.kind === 'part' && isOnlyPart(command)) return decodeChanges(command.changes);
-  const record =
-    command.kind === 'resolve' && command.commits && internal.get(UNRESOLVED_PREFIX + command.txnId);
+  const record = recordCommittedBy(command, internal);
   return record ? decodeChanges(decodePartRecord(record).changes) : undefined;
+}
+
+/** Like `weightOfInternalCommand`, but a resolution weighs as much as the part whose changes it applies. */
+export function weightInState(command: InternalCommand, internal: InternalRecords): number {
+  const record = recordCommittedBy(command, internal);
+  return record ? weightOfChanges(record) : weightOfInternalCommand(command);
+}
+
+function recordCommittedBy(command: InternalCommand, internal: InternalRecords): Buffer | undefined {
+  return command.kind === 'resolve' && command.commits
+    ? internal.get(UNRESOLVED_PREFIX + command.txnId)
+    : undefined;
 }
 
 /** Returns the ids of the transactions that have a record with this prefix. */
