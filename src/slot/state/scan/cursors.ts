@@ -16,8 +16,6 @@ import type { CursorNames } from '../../model/txn.js';
 
 const HASH_SPACE = 4294967296;
 const GROUP_ID_SPACE = 2 ** 20 - 1;
-/** A cursor is below 2^52. */
-export const CURSOR_DIGITS_MAX = 16;
 /** Maximum number of remembered cursors. Each one belongs to a scan that may continue. */
 const CURSORS_MAX = 4096;
 /** Maximum total size of the remembered key names. */
