@@ -69,3 +69,16 @@ test('each replica announces a stall before it resolves a large part', ({ mock }
     await cluster.settle();
     assert.equal(announcers.size, 3);
   }));
+
+test('a request that fetches too much from another node does not fail the others in its batch', () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.placeLeaders([2, 1]);
+    const [large, small] = [cluster.connect(), cluster.connect()];
+    const keys = Array.from({ length: 600 }, (_, at) => `{a}${at}`);
+    for (let at = 0; at < keys.length; at += 50)
+      await large.run(...keys.slice(at, at + 50).map((key) => `SET ${key} ${'x'.repeat(2000)}`));
+    await small.run('MSET a 1 b 2');
+    large.send(`MGET b ${keys.join(' ')}`);
+    assert.deepEqual(await small.run('MGET a b'), [['1', '2']]);
+    assert.match(JSON.stringify(await large.replies()), /larger than client-output-buffer-max/);
+  }));

@@ -230,7 +230,7 @@ export class TxnQueue {
       batch.txns.shift();
       // The client's node sends the rest of a pipeline again.
       if (failure === undefined || result.replies.length > 0) results.push(result);
-      else this.onFailure(txn, failure as Blocked | Refused);
+      else this.onFailure(txn, failure as Blocked | Refused, batch.isShared);
       if (env.cachedMonotonicMs() > endMs) return;
     }
   }
@@ -243,7 +243,12 @@ export class TxnQueue {
     if (busyReason !== undefined) for (const txn of this.waiting.splice(0)) reject(txn, busyReason);
   }
 
-  private onFailure(txn: PendingTxn, failure: Blocked | Refused): void {
+  private onFailure(txn: PendingTxn, failure: Blocked | Refused, isShared: boolean): void {
+    // The others may have used up what the batch can fetch.
+    if (isShared && failure instanceof Refused && failure.reason === 'replyTooLarge') {
+      txn.runsAlone = true;
+      return this.retry([txn]);
+    }
     if (failure instanceof Refused) return refuse(txn, failure.reason);
     this.deps.replicas.stats.lockWaits++;
     reject(txn, 'timeout');
@@ -334,6 +339,8 @@ class Batch {
   countsKeys = false;
   /** True once a script has run for long. The batch then ends with it. */
   isLong = false;
+  /** True once it has had more than one request. */
+  isShared = false;
   private commands = 0;
   private bytes = 0;
 
@@ -353,7 +360,7 @@ class Batch {
   }
 
   add(txn: PendingTxn): void {
-    this.txns.push(txn);
+    this.isShared = this.txns.push(txn) > 1;
     for (const unit of txn.units) {
       this.commands += unit.length;
       for (const { argv } of unit) for (const { length } of argv) this.bytes += length;
