@@ -22,7 +22,7 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
   },
   'capacity-1kb': capacity('1kb', '--workloads read,uncached-read,write'),
   'capacity-100b': capacity('100b', '--pool-bytes 64MiB --workloads read,write'),
-  transactions: { command: 'transactions --seconds 1', tables: ['transactions'] },
+  'one-server': { command: 'one-server --seconds 2 --warm-seconds 2 --jobs 2000', tables: ['one-server'] },
   failover: { command: 'failover --kills 5', tables: ['failover'] },
   search: { command: 'search', tables: ['search'] },
   vectors: { command: 'vectors', tables: ['vectors'] },
