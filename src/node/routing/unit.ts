@@ -42,8 +42,8 @@ export class Unit {
   /** Its position in the connection's order. */
   sequence = 0;
   needsTxn = false;
-  /** Set once a batch with this unit has failed. */
-  isAlone = false;
+  /** Set once a batch with this unit has failed, or if it spans tables, because a batch has the scripts of only one. */
+  isAlone: boolean;
   hasTriedReadNow = false;
   rerouteUntilMs: number | undefined;
 
@@ -57,6 +57,8 @@ export class Unit {
     // Watched keys are checked in log order, so a transaction with WATCH is a write even if it only reads.
     this.kind =
       watched.length > 0 || commands.some(({ request }) => isWrite(request.spec)) ? 'write' : 'read';
+    this.isAlone =
+      commands.length > 1 && commands.some(({ table }) => table.tableId !== commands[0]!.table.tableId);
   }
 }
 
