@@ -1,7 +1,10 @@
 /** Transactions that span databases or block the event loop. The keys `a` and `b` are in different slots. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Execution } from '../../src/node/txn/execution.js';
+import { pause } from '../../src/runtime/env.js';
 import { ASYNC_TABLE } from './async-workload.js';
+import { FAULT_FREE_SCENARIO } from './crash-script.js';
 import { asyncTable, withScriptedFailover } from './scripted-failover.js';
 
 test('a script is found in its own database, whatever else its pipeline contains', () =>
@@ -12,3 +15,32 @@ test('a script is found in its own database, whatever else its pipeline contains
     assert.deepEqual((await client.run(...block)).at(-1), ['OK', 'OK', 7, 'OK']);
     assert.deepEqual((await client.run('EVAL return(1) 0', ...block)).at(-1), ['OK', 'OK', 7, 'OK']);
   }));
+
+test('a command that blocks its node for seconds keeps the grants of other nodes', ({ mock }) => {
+  const { node: base } = FAULT_FREE_SCENARIO;
+  const node = {
+    ...base,
+    router: { requestTimeoutMs: 5000, noLeaderTimeoutMs: 5000 },
+    slot: { ...base.slot, requestTimeoutMs: 5000 },
+  };
+  return withScriptedFailover({ slots: 2, node }, async (cluster) => {
+    await cluster.placeLeaders([1, 2]);
+    const client = cluster.connect();
+    await client.run('MSET a 1 b 1');
+    const proc = cluster.sim.machines[0]!.proc!;
+    const { run } = Execution.prototype;
+    const runs = mock.method(
+      Execution.prototype,
+      'run',
+      async function (this: Execution, ...args: Parameters<typeof run>) {
+        const hasWritten = await run.apply(this, args);
+        proc.pause(1_300_000);
+        await pause(proc, 1);
+        return hasWritten;
+      },
+    );
+    // This many arguments announce a stall of 1.6 seconds.
+    assert.deepEqual(await client.run(`DEL a${' b'.repeat(80_000)}`), [2]);
+    assert.equal(runs.mock.callCount(), 1);
+  });
+});

@@ -371,7 +371,10 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   /** Called when a peer has announced that it will send nothing for `forMs`. */
   peerBusy(nodeId: number, forMs: number): void {
     const untilMs = this.deps.env.monotonicMs() + forMs;
-    for (const slot of this.byGroup.values()) if (slot.hasMemberOn(nodeId)) slot.suspendPeerTimeouts(untilMs);
+    for (const slot of this.byGroup.values()) {
+      if (slot.hasMemberOn(nodeId)) slot.suspendPeerTimeouts(untilMs);
+      slot.admission.lockQueue.grants.onNodeBusy(nodeId, untilMs);
+    }
   }
 
   peerUp(nodeId: number): void {

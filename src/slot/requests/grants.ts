@@ -87,7 +87,12 @@ export class Grants<R> {
 
   /** Postpones the expiry of the grant. */
   renew(): void {
-    this.usedAtMs = this.slot.env.cachedMonotonicMs();
+    this.usedAtMs = Math.max(this.usedAtMs, this.slot.env.cachedMonotonicMs());
+  }
+
+  /** A node cannot renew its grant during a stall that it has announced. */
+  onNodeBusy(nodeId: number, untilMs: number): void {
+    if (this.holder?.from === nodeId) this.usedAtMs = Math.max(this.usedAtMs, untilMs);
   }
 
   markBusy(txnId: string, reason: BusyReason): void {
@@ -135,7 +140,7 @@ export class Grants<R> {
     if (isMoved) return this.reject((request) => request === next, 'moved');
     this.holder = this.waiting.shift();
     state.locks.grantee = next.txnId;
-    this.renew();
+    this.usedAtMs = this.slot.env.cachedMonotonicMs();
     next.done(undefined);
   }
 
