@@ -86,6 +86,7 @@ export class Pipeline {
     // A script's messages must not overtake a PUBLISH that waits in `whenCompleted`.
     if (this.completions.hasWaiters && unit.commands.some(isScriptCall)) this.runTask((end) => end());
     unit.sequence = this.completions.start();
+    unit.span = this.router.tracer?.current;
     const { isIdle } = this;
     const isOnlySlot = unit.groupId !== undefined && unit.commands[0]?.table.slots === 1;
     if (isIdle && isOnlySlot) return this.sendToSlot(unit);
@@ -191,7 +192,10 @@ export class Pipeline {
       return;
     }
     const units = Array.from({ length: count }, () => this.waiting.shift() as Unit);
-    this.startTask((end) => void this.runTxn(units).then(end));
+    const send = (): void => this.startTask((end) => void this.runTxn(units).then(end));
+    const { tracer } = this.router;
+    if (tracer === undefined) send();
+    else tracer.resume(units.find(({ span }) => span)?.span, send);
   }
 
   /** Undefined during a pause, which may begin in the middle of a run. */
@@ -232,6 +236,8 @@ export class Pipeline {
   }
 
   private sendToSlot(unit: Unit): void {
+    const { tracer } = this.router;
+    if (tracer?.current !== unit.span) return tracer!.resume(unit.span, () => this.sendToSlot(unit));
     const groupId = unit.groupId!;
     if (this.hasFailedSlot(unit)) return this.reply(unit, NO_LEADER);
     this.inFlight++;

@@ -7,6 +7,7 @@ import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import type { CommandBatch } from '../../slot/model/request-body.js';
 import { expectedRangeOfGroup } from '../../slot/model/table-layout.js';
 import type { ScriptUser } from '../../slot/model/txn.js';
+import type { OpenSpan } from '../stats/tracer.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import type { Watched } from './dist-txn.js';
 import type { RouteOutcome, RouteRequest } from './route.js';
@@ -46,6 +47,8 @@ export class Unit {
   isAlone: boolean;
   hasTriedReadNow = false;
   rerouteUntilMs: number | undefined;
+  /** Set if the client's request is traced. */
+  span: OpenSpan | undefined;
 
   constructor(
     public commands: readonly UnitCommand[],

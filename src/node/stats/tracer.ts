@@ -29,7 +29,7 @@ const WORD_BYTES = 4;
 
 export class Tracer {
   /** The span of the request that is running synchronously right now, if it is traced. */
-  private current: OpenSpan | undefined;
+  current: OpenSpan | undefined;
 
   private constructor(
     private readonly env: Pick<Env, 'monotonicMs' | 'wallMs' | 'random'>,
@@ -67,6 +67,14 @@ export class Tracer {
       inputEnded: () => session.inputEnded?.(),
       closed: () => session.closed(),
     };
+  }
+
+  /** Makes a client request current again while its deferred slot request is sent. */
+  resume(span: OpenSpan | undefined, send: () => void): void {
+    const outer = this.current;
+    this.current = span;
+    send();
+    this.current = outer;
   }
 
   /**
@@ -123,7 +131,7 @@ export class Tracer {
   }
 }
 
-interface OpenSpan {
+export interface OpenSpan {
   readonly context: Buffer;
   readonly wallAtZeroMs: number;
   end(error?: string): void;
