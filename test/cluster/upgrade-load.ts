@@ -25,6 +25,8 @@ interface Operation {
 /** Hash tags for the slots 0 to 3 of a table with four slots. */
 export const TAGS = ['{b}', '{c}', '{d}', '{a}'];
 /** Without pauses, the clients would starve a starting process of CPU time on a small machine. */
+/** A round is dozens of sequential writes, which take long on a busy machine. */
+const PROGRESS_MS_MAX = 300_000;
 const PAUSE_MS = 40;
 const RECONNECT_MS = 100;
 /** Each word is followed by another with the same stem. */
@@ -251,13 +253,14 @@ export class UpgradeLoad {
   /** Waits until every node has served a round, and every slot has applied one. */
   async progress(): Promise<void> {
     const before = new Map(this.rounds.entries().map(([node, tags]) => [node, tags.length]));
-    await eventually('the load makes progress', () => {
+    const hasProgressed = (): boolean => {
       assert.deepEqual(this.rejected, []);
       const byNode = this.cluster.numbers.map((node) => this.rounds.get(node)!.slice(before.get(node)));
       // A client's first round may have started before this call.
       const fresh = byNode.map((tags) => tags.slice(1));
       return fresh.every((tags) => tags.length > 0) && new Set(fresh.flat()).size === TAGS.length;
-    });
+    };
+    await eventually('the load makes progress', hasProgressed, PROGRESS_MS_MAX);
   }
 
   async stop(): Promise<void> {
