@@ -77,10 +77,10 @@ test('a cut that splits no transaction is unchanged', () => {
   assert.deepEqual(extended(cut, records), cut);
 });
 
-test('a cut has all parts of a transaction or none, and gains no later transaction', () => {
+test('a cut has all parts of a transaction or none, and gains no later transaction', async () => {
   const groups = fc.uniqueArray(fc.nat(SLOTS - 1), { minLength: 2 });
   const ends = fc.array(fc.nat(30), { minLength: SLOTS, maxLength: SLOTS });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(groups, { maxLength: 20 }), ends, (txns, ends) => {
       const logs = ends.map((): Omit<TxnLogRecord, 'index'>[] => []);
       for (const [number, groupIds] of txns.entries())

@@ -42,10 +42,10 @@ test('the commands of transactions round-trip', () => {
     assert.deepEqual(decodeInternalCommand(encodeInternalCommand(command)), command);
 });
 
-test('a command with arbitrary arguments either round-trips or throws FormatError', () => {
+test('a command with arbitrary arguments either round-trips or throws FormatError', async () => {
   const names = TXN_COMMANDS.map((command) => encodeInternalCommand(command)[0]!);
   const texts = fc.constantFrom('', '0', '1', '-3', '=a', '\0').map((text) => Buffer.from(text));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...names),
       fc.array(fc.oneof(texts, bytes), { maxLength: 5 }),
@@ -62,8 +62,8 @@ test('a command with arbitrary arguments either round-trips or throws FormatErro
   );
 });
 
-test('the changes of a part round-trip, also within its record, and every truncation is detected', () => {
-  fc.assert(
+test('the changes of a part round-trip, also within its record, and every truncation is detected', async () => {
+  await fc.assert(
     fc.property(changes, listOf(fc.nat()), (original, groupIds) => {
       const encoded = encodeChanges(original);
       assert.deepEqual(decodeChanges(encoded), original);
@@ -74,8 +74,8 @@ test('the changes of a part round-trip, also within its record, and every trunca
   );
 });
 
-test('the units of a pipeline round-trip, and must cover its commands', () => {
-  fc.assert(
+test('the units of a pipeline round-trip, and must cover its commands', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 200 }), { minLength: 1, maxLength: 4 }), (unitSizes) => {
       const encoded = encodePayload(pipelineOf(unitSizes));
       const decoded = decodePayload('atomic', encoded);
