@@ -9,7 +9,7 @@ export interface Section {
 }
 
 const capacity = (shape: string, options: string): Section => ({
-  command: `capacity --shapes ${shape} ${options} --seconds 6 --warm-seconds 4 --settle-seconds 10`,
+  command: `capacity --shapes ${shape} ${options} --rounds 1 --seconds 6 --warm-seconds 4 --settle-seconds 10`,
   tables: [`capacity-${shape}`, `capacity-${shape}-load`],
   group: 'One node, ten times more data than cache',
 });
@@ -24,6 +24,6 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
   'capacity-100b': capacity('100b', '--pool-bytes 64MiB --workloads read,write'),
   'one-server': { command: 'one-server --seconds 2 --warm-seconds 2 --jobs 2000', tables: ['one-server'] },
   failover: { command: 'failover --kills 5', tables: ['failover'] },
-  search: { command: 'search', tables: ['search'] },
-  vectors: { command: 'vectors', tables: ['vectors'] },
+  search: { command: 'search --documents 400000', tables: ['search'] },
+  vectors: { command: 'vectors --count 80000', tables: ['vectors'] },
 };
