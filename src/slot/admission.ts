@@ -123,7 +123,9 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     const done: SlotRequest<R>['done'] = (outcome) => request.done(outcome);
     this.lockQueue.grants.request({
       ...command,
-      ...{ expectedRange, from, deadlineMs },
+      expectedRange,
+      from,
+      deadlineMs,
       done: (reason) => {
         if (reason !== undefined) return done({ kind: 'rejected', reason });
         this.readWhenReady({

@@ -328,7 +328,10 @@ export class Execution implements Suspension {
     const { topology, keyspaceEventsEnabled } = this.deps;
     const table = topology.tableById(tableId)!;
     const txn = new TableTxn({
-      ...{ table, participants: this.participants, nowMs: this.nowMs, isReadOnly: this.isReadOnly },
+      table,
+      participants: this.participants,
+      nowMs: this.nowMs,
+      isReadOnly: this.isReadOnly,
       state: this.deps.stateOf(table, this.source.anchor),
       keyspaceEventsEnabled,
       featureLevel: topology.featureLevel,

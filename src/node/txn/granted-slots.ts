@@ -147,7 +147,11 @@ export class GrantedSlots implements Participants {
     const { groupId } = slot.descriptor;
     this.asked.set(groupId, slot);
     slot.admission.lockQueue.grants.request({
-      ...{ txnId: this.id, startedAtMs: this.startedAtMs, isAlone, countsKeys, from: undefined },
+      txnId: this.id,
+      startedAtMs: this.startedAtMs,
+      isAlone,
+      countsKeys,
+      from: undefined,
       expectedRange: this.topology.expectedRange(groupId),
       deadlineMs: env.cachedMonotonicMs() + router.settings.requestTimeoutMs,
       done: (rejection) => {

@@ -135,18 +135,18 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
       return request.done({ kind: 'rejected', reason: 'busy' });
     this.pendingCount++;
     const txn: PendingTxn = {
-      ...{ anchor, term: anchor.raft.term, units, watched: distTxn.watched, runsAlone: false },
-      ...{
-        session: request.session,
-        trackingNodeId: request.trackingNodeId,
-        readBytesMax: this.fetchBytesMax,
-      },
-      ...{
-        from: request.from,
-        writeId: request.writeId,
-        deadlineMs: request.deadlineMs,
-        tables: tablesOf(anchor, distTxn, topology),
-      },
+      anchor,
+      term: anchor.raft.term,
+      units,
+      watched: distTxn.watched,
+      runsAlone: false,
+      session: request.session,
+      trackingNodeId: request.trackingNodeId,
+      readBytesMax: this.fetchBytesMax,
+      from: request.from,
+      writeId: request.writeId,
+      deadlineMs: request.deadlineMs,
+      tables: tablesOf(anchor, distTxn, topology),
       complete: (outcome) => {
         this.pendingCount--;
         request.done(outcome);
