@@ -3,29 +3,17 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { diskWorkers, v8Flags, v8Workers } from '../../src/cli/start/child-processes.js';
+import { diskWorkers, v8Flags } from '../../src/cli/start/child-processes.js';
 import { TALUS } from '../../testkit/admin.js';
 import { Child } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePorts } from '../../testkit/ports.js';
 import { eventually } from '../../testkit/wait.js';
 
-test("the V8 pool size is the process's share of the cores, between one and the Node.js default", () => {
-  assert.equal(v8Workers(2, 3), 1);
-  assert.equal(v8Workers(8, 3), 2);
-  assert.equal(v8Workers(64, 3), 4);
-  assert.equal(v8Workers(1, 64), 1);
-});
-
 test('V8 flags set by the operator are not overridden', () => {
-  const [helpers, young, old] = [
-    '--v8-pool-size=1',
-    '--max-semi-space-size=8',
-    '--initial-old-space-size=96',
-  ];
-  assert.deepEqual(v8Flags(2, 3, ''), [helpers, young, old]);
-  assert.deepEqual(v8Flags(2, 3, '--v8-pool-size=4 --trace-warnings'), [young, old]);
-  assert.deepEqual(v8Flags(2, 3, '--max_semi_space_size=32'), [helpers, old]);
+  assert.deepEqual(v8Flags(3, '--trace-warnings'), ['--max-semi-space-size=8']);
+  assert.deepEqual(v8Flags(3, '--max-semi-space-size=32 --trace-warnings'), []);
+  assert.deepEqual(v8Flags(3, '--max_semi_space_size=32'), []);
 });
 
 test('processes on one machine share the disk threads, with at least four each', () => {

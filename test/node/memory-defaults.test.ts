@@ -74,10 +74,10 @@ test('the nodes of `talus start` divide the memory and the heap', () => {
   for (const nodes of [1, 3, 7, 64])
     assert.ok(nodes * memoryPercent(nodes) <= 100 && nodes * memoryPercent(nodes) > 95);
   const heapFlags = (mib: number, given = ''): readonly string[] =>
-    v8Flags(2, 4, given, { totalBytes: mib * MIB, heapBytes: Math.min(mib / 2, 4096) * MIB }).slice(2);
-  assert.deepEqual(heapFlags(2048), ['--initial-old-space-size=64', '--max-old-space-size=512']);
-  assert.deepEqual(heapFlags(2048, '--max-old-space-size=900'), ['--initial-old-space-size=64']);
-  assert.deepEqual(heapFlags(32_768), ['--initial-old-space-size=96']);
+    v8Flags(4, given, { totalBytes: mib * MIB, heapBytes: Math.min(mib / 2, 4096) * MIB }).slice(1);
+  assert.deepEqual(heapFlags(2048), ['--max-old-space-size=512']);
+  assert.deepEqual(heapFlags(2048, '--max-old-space-size=900'), []);
+  assert.deepEqual(heapFlags(32_768), []);
 });
 
 test('an account never undercuts a setting', () => {

@@ -12,7 +12,6 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { packageRoot } from '../../rpc/grpc/package-root.js';
@@ -49,30 +48,8 @@ export function diskWorkers(processCount: number, total = DISK_WORKERS): number 
   return Math.max(DISK_WORKERS_MIN, Math.floor(total / processCount));
 }
 
-/** The default number of V8 worker threads in Node.js. */
-const V8_WORKERS_MAX = 4;
-
-/**
- * Returns the number of V8 worker threads for each of the processes that share `cores`. These threads mark
- * and sweep the heap for about 100 ms every few seconds, and four of them take two cores away from the event
- * loops during that time.
- */
-export function v8Workers(cores: number, processCount: number): number {
-  return Math.max(1, Math.min(Math.floor(cores / processCount), V8_WORKERS_MAX));
-}
-
-/**
- * Size of one semi-space, which is half of V8's young generation. When it fills up, V8 copies all live
- * objects, including everything that the node has loaded or written. V8's default is up to 32 MiB. Even 16 MiB
- * causes pauses of up to 50 ms when three nodes share two cores, and uses 24 MiB more per node.
- */
+/** Size of one semi-space, which is half of V8's young generation. V8's default is faster, but takes more memory. */
 const SEMI_SPACE_MIB_MAX = 8;
-
-/**
- * Initial size of V8's old generation. Below this size V8 runs no full garbage collection, which would take
- * CPU from all processes.
- */
-const OLD_SPACE_MIB = 96;
 
 const MIB = 1 << 20;
 /** Minimum heap limit, regardless of the number of processes. An idle node must fit in it. */
@@ -89,23 +66,13 @@ export function memoryPercent(processCount: number, totalPercent = 100): number 
  */
 function heapFlags({ totalBytes, heapBytes }: MemoryLimits, processCount: number): Record<string, number> {
   const shareMib = Math.max(HEAP_MIB_MIN, Math.floor(totalBytes / processCount / MIB));
-  return {
-    'initial-old-space-size': Math.min(OLD_SPACE_MIB, Math.floor(shareMib / 8)),
-    ...(shareMib * MIB < heapBytes && { 'max-old-space-size': shareMib }),
-  };
+  return shareMib * MIB < heapBytes ? { 'max-old-space-size': shareMib } : {};
 }
 
 /** Returns the V8 flags for a child process, omitting any that the operator has set in NODE_OPTIONS. */
-export function v8Flags(
-  cores: number,
-  processCount: number,
-  nodeOptions: string,
-  memory?: MemoryLimits,
-): readonly string[] {
+export function v8Flags(processCount: number, nodeOptions: string, memory?: MemoryLimits): readonly string[] {
   const flags = {
-    'v8-pool-size': v8Workers(cores, processCount),
     'max-semi-space-size': SEMI_SPACE_MIB_MAX,
-    'initial-old-space-size': OLD_SPACE_MIB,
     ...(memory && heapFlags(memory, processCount)),
   };
   return Object.entries(flags).flatMap(([name, value]) =>
@@ -163,7 +130,7 @@ export class ChildProcesses {
     private readonly supervision?: Supervision,
   ) {
     const limits = memoryLimits();
-    this.flags = v8Flags(availableParallelism(), processCount, environment.NODE_OPTIONS ?? '', {
+    this.flags = v8Flags(processCount, environment.NODE_OPTIONS ?? '', {
       ...limits,
       totalBytes: (limits.totalBytes * (supervision?.memoryPercent ?? 100)) / 100,
     });

@@ -86,11 +86,10 @@ export function createEngineOpener(
   };
 }
 
-/** The thread has few live objects. V8's flags for the node's own heap would override `resourceLimits`. */
+/** The thread has few live objects. V8's flag for the node's own heap would override `resourceLimits`. */
 function startThread(workerData: StorageThreadData): Worker {
   const semiSpaceMib = THREAD_SEMI_SPACE_MIB[workerData.options.isSmallNode ? 'smallNode' : 'other'];
   setFlagsFromString(`--max-semi-space-size=${semiSpaceMib}`);
-  setFlagsFromString('--initial-old-space-size=0');
   return new Worker(new URL('./storage-thread.js', import.meta.url), { workerData });
 }
 
