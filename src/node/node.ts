@@ -104,7 +104,7 @@ export class Node implements SessionDeps {
   private readonly peers: Peers;
   private readonly store: Store;
   private readonly forwarder: Forwarder;
-  private readonly distTxns: Transactions;
+  readonly distTxns: Transactions;
   private readonly groupMaintenance: GroupMaintenance;
   private readonly diskMonitor: DiskMonitor;
   private readonly reporter: Reporter;
@@ -190,8 +190,10 @@ export class Node implements SessionDeps {
       // The cache must forget a failed leader before the forwarder retries that leader's requests.
       {
         peerDown: (peer) => leaders.forgetNode(peer),
-        topologyChanged: (view) =>
-          leaders.membersChanged(view.changedGroupIds, (id) => replicas.leadership(id)),
+        topologyChanged: (view) => {
+          leaders.membersChanged(view.changedGroupIds, (id) => replicas.leadership(id));
+          leaders.history.topologyChanged(view.topology.tables);
+        },
         slotChanged: ({ descriptor: { groupId } }) => leaders.update(groupId, replicas.leadership(groupId)),
       },
       // The connections outlive the replicas, which answer their pending requests as they close.

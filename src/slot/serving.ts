@@ -190,6 +190,7 @@ export class Serving<R> implements ApplyListener<R> {
 
   becomeFollower(): void {
     this.slot.state.watches.trackedKeys.invalidateAll();
+    this.slot.state.nameSnapshots.clear();
     this.slot.clock.becomeFollower();
     this.clockCorrection.stop();
     this.proposals.becomeFollower();

@@ -63,9 +63,7 @@ function routingOf({ policy, group, flags, routing }: CommandSpec): string | und
     case 'multi_shard':
       return undefined;
     case 'all_shards':
-      return group === 'scripting' || routing === 'listKeys' || routing === 'randomKey'
-        ? 'all slots'
-        : undefined;
+      return group === 'scripting' || routing === 'randomKey' ? 'all slots' : undefined;
     case 'special':
       if (group === 'transactions') return undefined;
       if (group !== 'scripting') return 'cursor';

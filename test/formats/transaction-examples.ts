@@ -48,6 +48,8 @@ const BY_KIND: { [K in Command['kind']]: Omit<Extract<Command, { kind: K }>, 'ki
     { txnId, range: { from: '17', to: 'z', count: 3, isBackwards: true } },
   ],
   checkWatch: [{ txnId, token: '7:1', keys: [a] }],
+  snapshotNames: [{ txnId, pattern: a }],
+  readNames: [{ txnId, cursor: b }],
   listParts: [{}],
   part: [{ txnId, groupIds, changes: encodeChanges(CHANGES) }],
   resolve: [true, false].map((commits) => ({ txnId, commits })),

@@ -25,6 +25,7 @@ import { Connection } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import type { ReplyCallback } from '../../src/resp/handler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
+import { concatLists } from '../../src/resp/packer.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
@@ -123,6 +124,13 @@ export class SessionHarness {
       databases: {
         count: 16,
         open: (number) => this.openDatabase(number),
+      },
+      distTxns: {
+        listKeys: (groupIds, pattern, done) => {
+          const command = { tableId: 0, argv: [Buffer.from('KEYS'), pattern] };
+          const lists = groupIds.map((groupId) => this.run(this.slotOf(groupId), 'read', command));
+          queueMicrotask(() => done({ kind: 'done', replies: [concatLists('array', lists)] }));
+        },
       },
       sentinel: this.sentinel,
       users: this.users,

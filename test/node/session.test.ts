@@ -9,6 +9,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { SlotCommand } from '../../src/commands/core/command-spec.js';
 import { lookupCommand } from '../../src/commands/core/command-table.js';
+import { STABLE_MS } from '../../src/node/clients/redis-cluster/cluster-scan.js';
 import { hash14 } from '../../src/slot/model/hash-slot.js';
 import { SELF } from './router-harness.js';
 import { type Client, SessionHarness, slotOf, table } from './session-harness.js';
@@ -92,6 +93,7 @@ test('on the cluster port, keyless commands cover only the slots that the node l
   );
   const cluster = harness.connect('cluster');
   assert.equal(await cluster.send('DBSIZE'), `:${local.length}`);
+  await harness.routing.clock.pass(STABLE_MS);
   assert.deepEqual((await scanAll(cluster, 4)).sort(), [...local].sort());
   assert.equal(harness.routing.sent.length, 0);
 });
@@ -195,6 +197,7 @@ test('SCAN on the cluster port ends immediately if the node leads none of many s
   const ownTable = table(0, 'default', 16384);
   const harness = new SessionHarness(ownTable);
   for (const { groupId } of ownTable.groups) harness.routing.setLeader(2, 2, groupId);
+  await harness.routing.clock.pass(STABLE_MS);
   assert.equal(await harness.connect('cluster').send('SCAN 0'), '*2|$1|0|*0');
 });
 

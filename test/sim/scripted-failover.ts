@@ -1,4 +1,5 @@
 /** Test fixture: a simulated cluster whose leaders a test places and fails by hand. Clients use machine 1 by default. */
+import type { Port } from '../../src/node/config/port.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import type { SlotSettings } from '../../src/slot/slot-deps.js';
 import { areOperationsDone } from './admin-operations.js';
@@ -55,14 +56,18 @@ export interface ScriptedClient {
 export class ScriptedFailover {
   constructor(readonly sim: SimCluster) {}
 
-  connect(machine = 1): ScriptedClient {
+  connect(machine = 1, port: Port = 'plain'): ScriptedClient {
     const received: unknown[] = [];
     const pushes: unknown[] = [];
     let expected = 0;
-    const connection = this.sim.connect(machine, {
-      reply: (reply) => void (reply.kind === 'push' ? pushes : received).push(plain(reply)),
-      closed: () => {},
-    })!;
+    const connection = this.sim.connect(
+      machine,
+      {
+        reply: (reply) => void (reply.kind === 'push' ? pushes : received).push(plain(reply)),
+        closed: () => {},
+      },
+      port,
+    )!;
     const send = (...commands: string[]): void => {
       expected += commands.length;
       connection.send(Buffer.concat(commands.map((command) => encodeCommand(command.split(' ')))));

@@ -7,6 +7,7 @@
  */
 
 import { userTables } from '../../src/cluster/manager-table.js';
+import type { Port } from '../../src/node/config/port.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import type { NodeObserver } from '../../src/node/runtime.js';
 import { desiredMemberIds } from '../../src/node/topology/members.js';
@@ -204,7 +205,7 @@ export class SimCluster {
     if (machine.proc === undefined) machine.boot();
   }
 
-  connect(machineNumber: number, events: ClientEvents): ClientConnection | undefined {
+  connect(machineNumber: number, events: ClientEvents, port: Port = 'plain'): ClientConnection | undefined {
     const machine = this.machines[machineNumber - 1]!;
     const { node, proc } = machine;
     if (node === undefined || proc === undefined || node.stopping) return undefined;
@@ -217,7 +218,7 @@ export class SimCluster {
         connectionId: ++this.connectionIds,
         limits: settings.connection,
         delayUsMax: network.delayUsMax,
-        open: (own) => node.openSession(own, 'plain'),
+        open: (own) => node.openSession(own, port),
       },
       events,
     );

@@ -40,7 +40,7 @@ export interface ShardPolicy {
 /**
  * How a command is routed when its keys do not determine the slots:
  * - `'scan'`: to one slot at a time, as selected by the cursor (SCAN).
- * - `'listKeys'`: to all slots, each of which is read in many small steps (KEYS).
+ * - `'listKeys'`: to all slots, whose snapshots are read in many small steps (KEYS).
  * - `'randomKey'`: to all slots; if none finds a key, they are searched one by one in small steps
  *   (RANDOMKEY).
  * - `'range'`: to one slot after another until the page is full (TALUS.RANGE).

@@ -30,6 +30,8 @@ export function readInternalCommand(view: View, command: InternalCommand): Reply
     case 'fetch':
     case 'fetchNames':
     case 'checkWatch':
+    case 'snapshotNames':
+    case 'readNames':
     case 'listParts':
       return readTxnCommand(view, command);
     default:

@@ -24,7 +24,12 @@ import {
   keysOfWriteSet,
   UNRESOLVED_PREFIX,
 } from '../../slot/txn/part.js';
+import { keysRange, readNameSnapshot } from '../keys/scan.js';
 
+export const SNAPSHOT_LOST = {
+  kind: 'error',
+  text: 'TRYAGAIN the slot has no snapshot of its key names',
+} as const;
 const NOT_GRANTED = error('TRYAGAIN the transaction has lost its grant');
 /** Stands for the record of a key that an unresolved part has locked. */
 const LOCKED = integer(0);
@@ -37,8 +42,16 @@ export function readTxnCommand(view: View, command: TxnReadCommand): Reply {
     return array(
       view.internalNames(UNRESOLVED_PREFIX).map((name) => bulk(name.slice(UNRESOLVED_PREFIX.length))),
     );
+  if (command.kind === 'readNames')
+    return readNameSnapshot(view, command.txnId, command.cursor) ?? SNAPSHOT_LOST;
   // Without the grant, the requested pages could have been deleted.
   const slot = view.openGrant?.(command.txnId);
+  if (command.kind === 'snapshotNames') {
+    // An unresolved part may have been resolved in another slot.
+    if (slot === undefined || slot.hasLocks) return SNAPSHOT_LOST;
+    slot.snapshotNames(keysRange(view, Buffer.from(command.pattern)));
+    return OK;
+  }
   if (slot === undefined) return NOT_GRANTED;
   if (command.kind === 'fetch') return fetchRows(view, slot, command);
   if (command.kind === 'fetchNames') return fetchNames(view, command.range);

@@ -176,12 +176,27 @@ const keys = {
   pausesPipeline: true,
   read(view, args) {
     const found: Reply[] = [];
-    const interval = view.isByRange ? intervalForPattern(args[1]!) : ALL_HASHES;
-    for (const page of scanPages(view, { ...interval, count: KEYS_PAGE, filter: patternFilter(args[1]) }))
+    for (const page of scanPages(view, keysRange(view, args[1]!)))
       for (const { key } of page.keys) if (globMatches(args[1]!, key)) found.push(bulk(key));
     return array(found);
   },
 } as const satisfies ReadCommand;
+
+/** Returns what KEYS scans. */
+export function keysRange({ isByRange }: Pick<View, 'isByRange'>, pattern: Buffer): ScanRange {
+  const interval = isByRange ? intervalForPattern(pattern) : ALL_HASHES;
+  return { ...interval, count: KEYS_PAGE, filter: patternFilter(pattern) };
+}
+
+/** Like SCAN, for the snapshot of a KEYS outside a transaction (`node/txn/list-keys.ts`). Returns undefined if it is lost. */
+export function readNameSnapshot(view: View, txnId: string, cursor: Buffer): Reply | undefined {
+  const from = view.isByRange ? (nameInCursor(cursor) ?? '') : parseScanCursor(cursor);
+  const page = view.readNameSnapshot?.(txnId, from);
+  if (page === undefined) return undefined;
+  const { next = -1 } = page;
+  const nextCursor = typeof next === 'string' ? inclusiveBound(next) : String(next + 1);
+  return array([bulk(nextCursor), array(page.keys.map((key) => bulk(key)))]);
+}
 
 const randomkey = {
   name: 'randomkey',

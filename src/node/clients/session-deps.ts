@@ -16,6 +16,7 @@ import type { LatencySpikes } from '../stats/latency-spikes.js';
 import type { LiveSettings } from '../stats/live-settings.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import type { LongScripts } from '../txn/long-scripts.js';
+import type { Transactions } from '../txn/transactions.js';
 import type { PasswordVerifier } from './auth/password-verifier.js';
 import type { Users } from './auth/users.js';
 import type { ClientRegistry } from './client-registry.js';
@@ -39,6 +40,8 @@ export interface SessionDeps {
   readonly search?: SearchService | undefined;
   /** Absent while the node is loading its data. */
   readonly longScripts?: Pick<LongScripts, 'kill'> | undefined;
+  /** Absent while the node is loading its data. */
+  readonly distTxns?: Pick<Transactions, 'listKeys'> | undefined;
   readonly view: NodeServices;
   readonly nodeId: number;
   /**

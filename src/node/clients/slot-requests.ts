@@ -15,7 +15,7 @@ import type { Reply } from '../../resp/reply.js';
 import type { CommandBatch } from '../../slot/model/request-body.js';
 import { expectedRangeOfSlot, isByRange, slotOfKey } from '../../slot/model/table-layout.js';
 import type { Watched } from '../routing/dist-txn.js';
-import { CROSS_SLOT, outcomeToReply } from '../routing/error-replies.js';
+import { CROSS_SLOT, outcomeToReply, TABLE_DROPPED } from '../routing/error-replies.js';
 import type { Pipeline } from '../routing/pipeline.js';
 import { scanRange } from '../routing/range-scan.js';
 import { MOVED, REROUTE_PAUSE_MS, type RouteOutcome } from '../routing/route.js';
@@ -28,7 +28,8 @@ import {
   scatterGather,
 } from '../routing/scatter-gather.js';
 import { type PipelineClient, planUnit, Unit, type UnitCommand } from '../routing/unit.js';
-import { localSlotFilter, planClusterRequest } from './redis-cluster/cluster-plan.js';
+import { planClusterRequest } from './redis-cluster/cluster-plan.js';
+import { scanOnClusterPort } from './redis-cluster/cluster-scan.js';
 import type { Port, SessionDeps } from './session-deps.js';
 
 /** Usually the request's `ReplyCallback` (resp/handler.ts), which passes the reply to the connection. */
@@ -189,21 +190,32 @@ export class SlotRequests {
     switch (plan.kind) {
       case 'one':
         return send(plan.slot, argv, done);
-      case 'scan': {
-        const includesSlot = this.usesClusterRouting(table) ? localSlotFilter(this.deps, table) : () => true;
-        return scanFrom(plan.slot, argv, respond, { table, includesSlot, send });
-      }
+      case 'scan':
+        return this.usesClusterRouting(table)
+          ? scanOnClusterPort(this.deps, table, argv, send, respond)
+          : scanFrom(plan.slot, argv, respond, { table, includesSlot: () => true, send });
       case 'range':
         return scanRange(table, plan.interval, argv, { send, done });
       case 'parts': {
-        const runParts = (onReply: OnReply): void => this.runParts(spec, plan, () => table, onReply);
-        if (spec.routing !== 'listKeys') return runParts(respond);
+        if (spec.routing !== 'listKeys') return this.runParts(spec, plan, () => table, respond);
         // Clients that send the same KEYS command share one scan, which may run in another client's session.
         const { port, allowFollowerRead } = this.client;
         const scanKey = [table.tableId, port, allowFollowerRead, argv[1]!.toString('latin1')].join(' ');
-        return this.deps.router.keysScans.enqueue(scanKey, runParts, respond);
+        const scan = (onReply: OnReply): void => this.listKeys(table, request, onReply);
+        return this.deps.router.keysScans.enqueue(scanKey, scan, respond);
       }
     }
+  }
+
+  /** Plans the KEYS again, because it may have waited for others. */
+  private listKeys(known: TableInfo, request: Request, respond: OnReply): void {
+    const topology = this.deps.topology();
+    const table = topology.tableById(known.tableId);
+    if (table === undefined) return respond(TABLE_DROPPED);
+    const plan = this.planRequest(table, request) as Plan & { kind: 'parts' };
+    if (topology.featureLevel < PARTS_LEVEL) return this.runParts(request.spec, plan, () => table, respond);
+    const groupIds = plan.parts.map(({ slot }) => table.groups[slot]!.groupId);
+    this.deps.distTxns!.listKeys(groupIds, request.argv[1]!, (outcome) => respond(outcomeToReply(outcome)));
   }
 
   planRequest(table: TableInfo, request: Request): Plan | { readonly redirect: Reply } {

@@ -94,6 +94,10 @@ export class StartupSessionDeps implements Required<SessionDeps> {
     return this.node?.sentinel ?? LOADING_SENTINEL;
   }
 
+  get distTxns() {
+    return this.node?.distTxns;
+  }
+
   get longScripts(): SessionDeps['longScripts'] {
     return this.node?.longScripts;
   }

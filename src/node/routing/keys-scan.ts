@@ -1,9 +1,6 @@
 /**
- * Implements KEYS on one slot as a series of SCANs. Each SCAN is a separate read, so the slot never has to
+ * Lists the keys of a slot page by page, for KEYS and RANDOMKEY. Each page is a separate read, so the slot never has to
  * examine all its keys at once.
- *
- * A key that exists for the entire scan is returned exactly once, because its position in the scan order is
- * fixed. A key that is added or deleted during the scan may or may not be returned.
  */
 
 import type { Args } from '../../commands/core/command-spec.js';
@@ -22,9 +19,8 @@ const MATCH_ALL = Buffer.from('*');
 export type SendCommand = (argv: Args, done: (outcome: RouteOutcome) => void) => void;
 
 /**
- * Calls `done` with an array of all matching keys, or with the outcome of the first SCAN that failed. If
- * `stopAtFirstMatch` is set, stops after the first page that contains keys. `isByRange` is set if the table
- * is sharded by key name rather than by hash, in which case the cursors are key names.
+ * Collects the pages of a SCAN, so a key that is added or deleted meanwhile may or may not be returned. KEYS uses this only in
+ * a mixed cluster, which has no snapshots. In a table that is sharded by key name (`isByRange`), the cursors are key names.
  */
 export function scanAllKeys(
   pattern: Buffer,
@@ -34,10 +30,30 @@ export function scanAllKeys(
   done: (outcome: RouteOutcome) => void,
   stopAtFirstMatch = false,
 ): void {
+  collectPages(
+    isByRange ? inclusiveBound('') : Buffer.from('0'),
+    scheduler,
+    (cursor, onPage) => send(toArgs('SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_COUNT)), onPage),
+    done,
+    stopAtFirstMatch,
+  );
+}
+
+/**
+ * Calls `done` with an array of the keys of all pages, or with the outcome of the first read that failed. If
+ * `stopAtFirstMatch` is set, stops after the first page that contains keys.
+ */
+export function collectPages(
+  firstCursor: Buffer,
+  scheduler: StepScheduler,
+  readPage: (cursor: Buffer, done: (outcome: RouteOutcome) => void) => void,
+  done: (outcome: RouteOutcome) => void,
+  stopAtFirstMatch = false,
+): void {
   const found = new ListBuilder('array');
-  let cursor = isByRange ? inclusiveBound('') : Buffer.from('0');
+  let cursor = firstCursor;
   const scanPage = createStepLoop(() => {
-    send(toArgs('SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_COUNT)), (outcome) => {
+    readPage(cursor, (outcome) => {
       const reply = outcome.kind === 'done' ? outcome.replies[0] : undefined;
       const [nextCursor, keys] = reply?.kind === 'array' ? reply.items : [];
       if (nextCursor?.kind !== 'bulk' || keys?.kind !== 'array') return done(outcome);

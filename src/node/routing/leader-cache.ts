@@ -7,8 +7,10 @@
  * wrong result, because requests carry the expected term. A report of "no leader in this term" expires,
  * because it may come from a removed member whose term is higher than the group's.
  */
+import type { TableInfo } from '../../cluster/topology.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import type { Leadership } from './forwarder.js';
+import { LeaderHistory } from './leader-history.js';
 
 const QUERY_INTERVAL_MS = 50;
 /**
@@ -34,6 +36,7 @@ interface CacheEntry {
 }
 
 export class LeaderCache {
+  readonly history: LeaderHistory;
   private readonly entries = new Map<number, CacheEntry>();
   private readonly waiting = new Map<number, Set<() => void>>();
   /** For each node, the group that it was most recently reported to lead. */
@@ -47,7 +50,9 @@ export class LeaderCache {
   constructor(
     private readonly env: Env,
     private readonly sources: LeaderSources,
-  ) {}
+  ) {
+    this.history = new LeaderHistory(env);
+  }
 
   get(groupId: number): Leadership | undefined {
     const leader = this.entries.get(groupId)?.leader;
@@ -76,6 +81,7 @@ export class LeaderCache {
     if (previous === undefined && this.entries.size >= this.pruneAtSize) this.prune();
     this.entries.set(groupId, { leader: { nodeId, term }, sinceMs: this.env.monotonicMs() });
     if (leader.nodeId === 0) return;
+    this.history.onLeader(groupId, leader);
     this.lastLed.set(nodeId, groupId);
     const waiting = this.waiting.get(groupId);
     this.waiting.delete(groupId);
@@ -102,6 +108,15 @@ export class LeaderCache {
       const leader = localLeadership(groupId);
       if (leader.nodeId !== 0) this.update(groupId, leader);
     }
+  }
+
+  /**
+   * Returns true if all the leaders are known, and neither they nor the slots have changed within `forMs`. Only a replica
+   * hears of an election, so the leaders are also queried now and then, for the benefit of later calls.
+   */
+  areStable(table: TableInfo, forMs: number): boolean {
+    for (const { groupId } of table.groups) if (this.history.claimQuery(groupId)) this.queryMembers(groupId);
+    return table.groups.every(({ groupId }) => this.get(groupId)) && this.history.isStable(table, forMs);
   }
 
   forgetNode(nodeId: number): void {
@@ -147,6 +162,7 @@ export class LeaderCache {
   private prune(): void {
     for (const groupId of this.entries.keys())
       if (this.sources.membersOf(groupId).length === 0) this.entries.delete(groupId);
+    this.history.retain((groupId) => this.sources.membersOf(groupId).length > 0);
     this.pruneAtSize = 2 * this.entries.size + PRUNE_SLACK;
   }
 
@@ -167,6 +183,11 @@ export class LeaderCache {
       }
       if (this.waiting.size > 0) this.scheduleQueries(QUERY_INTERVAL_MS);
     });
+  }
+
+  private queryMembers(groupId: number): void {
+    for (const member of this.sources.membersOf(groupId))
+      this.sources.queryLeader(member, groupId, (leader) => this.update(groupId, leader));
   }
 
   private queryGroup(groupId: number): void {

@@ -23,12 +23,14 @@ import type { DistTxnDriver } from '../replicas/deps.js';
 import type { Replicas } from '../replicas/replicas.js';
 import { type DistTxn, unitsOf } from '../routing/dist-txn.js';
 import type { Payload } from '../routing/payload.js';
+import type { RouteOutcome } from '../routing/route.js';
 import type { Router } from '../routing/router.js';
 import type { CommandCosts } from '../stats/command-costs.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { readDirectly } from './direct-read.js';
 import type { ExecutionDeps } from './execution.js';
 import { GrantedSlots } from './granted-slots.js';
+import { listKeys } from './list-keys.js';
 import type { LongScripts } from './long-scripts.js';
 import { PartRecovery, SWEEP_INTERVAL_MS } from './part-recovery.js';
 import type { Participants } from './participant.js';
@@ -99,6 +101,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     this.twoPhase.start();
     this.timer = every(this.env, SWEEP_INTERVAL_MS, () => {
       this.recovery.sweep();
+      for (const { state } of this.replicas.all) state.nameSnapshots.onTimePassed(SWEEP_INTERVAL_MS);
       for (const [tableId, queue] of this.queues) {
         queue.rejectExpired();
         if (queue.isIdle && !this.topology().tableById(tableId)) this.queues.delete(tableId);
@@ -114,6 +117,10 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
 
   checkTxnStatus(groupId: number, request: SlotRequest<Reply>, txnId: string, expectedTerm: number): void {
     this.twoPhase.checkTxnStatus(groupId, request, txnId, expectedTerm);
+  }
+
+  listKeys(groupIds: readonly number[], pattern: Buffer, done: (outcome: RouteOutcome) => void): void {
+    listKeys(this, this.availability, groupIds, pattern).then(done).catch(this.fatal);
   }
 
   execute(

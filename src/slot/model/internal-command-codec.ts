@@ -5,12 +5,14 @@
  * a zero byte, which clients cannot send. No other file knows the encoded names.
  *
  *   encoded name and arguments                     kind, if different
- *   grant    txnId startedAtMs options heads keys  (this and the next ten: feature level 9 and later)
+ *   grant    txnId startedAtMs options heads keys  (this and the next twelve: feature level 9 and later)
  *   release  txnId
  *   track    nodeId key ...
  *   fetch    txnId heads keys pages
  *   list     txnId from count [to]                 fetchNames; a negative count scans backward
  *   watched  txnId token key ...                   checkWatch
+ *   snapshot txnId pattern                         snapshotNames
+ *   page     txnId cursor                          readNames
  *   parts                                          listParts
  *   part     txnId groupIds changes
  *   resolve  txnId commits
@@ -116,6 +118,10 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
     }
     case 'checkWatch':
       return [encodeName('watched'), latin1(command.txnId), latin1(command.token), ...command.keys];
+    case 'snapshotNames':
+      return [encodeName('snapshot'), latin1(command.txnId), command.pattern];
+    case 'readNames':
+      return [encodeName('page'), latin1(command.txnId), command.cursor];
     case 'track':
       return [encodeName('track'), latin1(String(command.nodeId)), ...command.keys];
     default:
@@ -268,6 +274,12 @@ const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new
     watched: (input): InternalCommand => {
       return { kind: 'checkWatch', txnId: input.text(), token: input.text(), keys: input.remaining() };
     },
+    snapshot: (input): InternalCommand => ({
+      kind: 'snapshotNames',
+      txnId: input.text(),
+      pattern: input.next(),
+    }),
+    page: (input): InternalCommand => ({ kind: 'readNames', txnId: input.text(), cursor: input.next() }),
     track: (input): InternalCommand => ({ kind: 'track', nodeId: input.number(), keys: input.remaining() }),
     lock: decodeLockCommand,
     load: decodeLoadCommand,

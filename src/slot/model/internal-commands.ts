@@ -52,7 +52,7 @@ export interface GrantCommand extends Pick<FetchCommand, 'txnId' | 'heads' | 'ke
   readonly countsKeys: boolean;
 }
 
-/** All but `listParts` fail unless the transaction holds the grant. They also return expired keys. */
+/** All but `readNames` and `listParts` fail unless the transaction holds the grant. The fetches also return expired keys. */
 export type TxnReadCommand =
   | FetchCommand
   | { readonly kind: 'fetchNames'; readonly txnId: string; readonly range: ScanRange }
@@ -62,6 +62,10 @@ export type TxnReadCommand =
       readonly token: string;
       readonly keys: readonly Buffer[];
     }
+  /** Takes a snapshot of the key names that match the pattern, for KEYS. */
+  | { readonly kind: 'snapshotNames'; readonly txnId: string; readonly pattern: Buffer }
+  /** Reads a page of that snapshot. The cursor and the reply are those of SCAN. */
+  | { readonly kind: 'readNames'; readonly txnId: string; readonly cursor: Buffer }
   /** Lists the transactions that have an unresolved part. */
   | { readonly kind: 'listParts' };
 
@@ -387,6 +391,7 @@ export function leavesTxnState({ kind }: InternalCommand): boolean {
 export function coversWholeSlot(command: InternalCommand): boolean {
   const { kind } = command;
   if (kind === 'load') return command.keys.length === 0;
+  if (kind === 'readNames') return true;
   return (
     kind === 'grant' || kind === 'listKeys' || kind === 'compareSlot' || kind === 'search' || kind === 'index'
   );

@@ -237,6 +237,8 @@ export interface View {
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];
   /** Returns undefined unless the transaction holds the slot's grant. From then on, this view shows expired keys too. */
   openGrant?(txnId: string): GrantedSlot | undefined;
+  /** Returns a page of the transaction's snapshot of key names, or undefined if this replica does not have it. */
+  readNameSnapshot?(txnId: string, from: ScanPosition): NamesPage | undefined;
   /**
    * Reads an *internal record*: a replicated bookkeeping value, such as a lock, that clients cannot see
    * (`slot/model/internal-records.ts`). Never throws `PageFault`.
@@ -269,6 +271,13 @@ export interface GrantedSlot {
   isUntouched(names: readonly string[], token: string): boolean;
   /** If the head is enough, the value of a string is left out. */
   encodedRecord(key: Buffer, isHeadEnough: boolean): Buffer | undefined;
+  /** Takes a snapshot of the key names in the range, which outlives the grant (`slot/state/scan/name-snapshots.ts`). */
+  snapshotNames(range: ScanRange): void;
+}
+
+export interface NamesPage {
+  readonly keys: readonly Buffer[];
+  readonly next: ScanPosition | undefined;
 }
 
 /**

@@ -64,6 +64,7 @@ import {
   withoutStringValue,
 } from './record-codec.js';
 import { ScanCursors } from './scan/cursors.js';
+import { NameSnapshots } from './scan/name-snapshots.js';
 import { ScanIndex } from './scan/scan-index.js';
 import type { TxnWrites } from './txn-writes.js';
 import type { AccessHistory } from './usage/access-history.js';
@@ -106,6 +107,7 @@ export class SlotState {
   readonly longestLived = new LongestLivedKey();
   readonly order: RecordOrder;
   readonly scanIndex: ScanIndex;
+  readonly nameSnapshots: NameSnapshots;
   readonly cachedRecords: RecordCache;
   /** The keys that expire next: the in-memory part of the expiry index. */
   expiry: ExpiryWindow;
@@ -138,6 +140,7 @@ export class SlotState {
     const { expiryWindowSize, isByRange, groupId, cursors = new ScanCursors(groupId) } = this.options;
     this.order = new RecordOrder(isByRange, cursors);
     this.scanIndex = new ScanIndex(isByRange);
+    this.nameSnapshots = new NameSnapshots(this.order);
     this.buffer = new WriteBuffer(stateId);
     this.pages = new PagePool(this.buffer);
     this.postings = new PostingWriter(this.buffer);
@@ -310,6 +313,7 @@ export class SlotState {
     }
     this.buffer.moveExpiry(cached.name, nextExpiryOf(previous?.record), dueMs);
     if (this.scanIndex.bytes > 0) this.scanIndex.onKeyChanged(cached, previous);
+    this.nameSnapshots.onKeyChanged(previous, cached);
     this.census?.onKeyChanged(previous, cached);
     if (this.census?.isOversized) this.census = undefined;
     this.usage?.onKeyChanged(previous, cached);
@@ -531,6 +535,7 @@ export class SlotState {
     this.resetCensus(isEmptyState);
     this.cachedRecords.reset(isEmptyState);
     this.scanIndex.clear();
+    this.nameSnapshots.clear();
     this.pages.clear();
     this.postings.clear();
   }

@@ -23,6 +23,7 @@ import {
   type KeyAccess,
   type KeyHead,
   type KeyRecord,
+  type NamesPage,
   PageFault,
   type PageNeed,
   type RowsKind,
@@ -491,6 +492,7 @@ export class ReadView extends BaseView {
   openGrant(txnId: string): GrantedSlot | undefined {
     const { locks, keys, watches } = this.state;
     if (locks.grantee !== txnId) return undefined;
+    const { nowMs } = this;
     this.nowMs = 0;
     return {
       stampMs: this.lastStampMs,
@@ -498,12 +500,20 @@ export class ReadView extends BaseView {
       hasLocks: !locks.hasNoLockHolders,
       isLocked: (name) => locks.blocksWrite(name),
       isUntouched: (names, token) => watches.isUntouched(names, token),
+      snapshotNames: (range) => this.state.nameSnapshots.take(txnId, range, nowMs, keys),
       encodedRecord: (key, isHeadEnough) => {
         const record = this.storedRecord(key, toKeyName(key), isHeadEnough);
         if (record === undefined) return undefined;
         return isHeadEnough ? withoutStringValue(encodeRecord(record)) : encodeRecord(record);
       },
     };
+  }
+
+  readNameSnapshot(txnId: string, from: ScanPosition): NamesPage | undefined {
+    return this.state.nameSnapshots.read(txnId, from, {
+      storedNames: (range) => this.storedNames(range),
+      onExpiredKey: (key, expireAtMs) => this.onExpiredKey(key, expireAtMs),
+    });
   }
 
   protected override overlay(): undefined {

@@ -7,8 +7,8 @@
  * redirect. A command without keys covers the slots that this node leads. If CLUSTER SLOTS lists this node as
  * a replica, such a command covers all slots, as it would on the master, and is rejected if it writes.
  *
- * A slot without a leader is in no node's share, so FLUSHDB would succeed everywhere and leave its keys. A write
- * therefore also covers such a slot on the nodes that have its replicas, and waits for the election there.
+ * A slot without a leader is in no node's share, so FLUSHDB would succeed everywhere and leave its keys, and KEYS would
+ * omit them. Both therefore also cover such a slot on the nodes that have its replicas, and wait for the election there.
  */
 import type { TableInfo } from '../../../cluster/topology.js';
 import { isWrite, type Request } from '../../../commands/core/command-table.js';
@@ -21,7 +21,7 @@ import type { TopologyView } from '../../topology/topology-view.js';
 
 const READ_ONLY = error("READONLY You can't write against a read only replica.");
 
-interface ClusterPlanDeps {
+export interface ClusterPlanDeps {
   readonly nodeId: number;
   readonly leaders: LeaderCache;
   readonly router: Router;
@@ -47,8 +47,9 @@ export function planClusterRequest(
   if (plan.kind === 'parts' && spec.group !== 'scripting') {
     if (isWrite(spec) && isShownAsReplica(node, table)) return { redirect: READ_ONLY };
     const isLocalSlot = localSlotFilter(node, table);
+    const needsEverySlot = isWrite(spec) || spec.routing === 'listKeys';
     const isCovered = (slot: number): boolean =>
-      isLocalSlot(slot) || (isWrite(spec) && hasLeaderlessReplica(node, table.groups[slot]!.groupId));
+      isLocalSlot(slot) || (needsEverySlot && hasLeaderlessReplica(node, table.groups[slot]!.groupId));
     return { ...plan, parts: plan.parts.filter((part) => isCovered(part.slot)) };
   }
   if (plan.kind !== 'one' || hash === undefined) return plan;
