@@ -70,7 +70,9 @@ export class TxnPageWrites {
   }
 
   release(savepoint: number): void {
-    this.lengths.length = savepoint;
+    const { savedLength } = this;
+    while (this.lengths.length > savepoint) this.lengths.pop();
+    if (savepoint === 0 || savedLength === this.savedLength) return this.undoLog!.merge(savepoint);
     for (const previous of this.undoLog!.close(savepoint))
       if (previous.owner.position < this.savedLength) this.undoLog!.add(previous);
   }

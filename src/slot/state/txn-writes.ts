@@ -51,11 +51,12 @@ export class TxnWrites<Value = KeyRecord> {
 
   set(name: string, record: Value | undefined): void {
     const place = this.placeOf(name);
-    this.undoLog?.add({
-      name,
-      wasSet: place >= 0,
-      record: place < 0 ? undefined : this.entries[place]!.record,
-    });
+    if (this.undoLog?.isOpen)
+      this.undoLog.add({
+        name,
+        wasSet: place >= 0,
+        record: place < 0 ? undefined : this.entries[place]!.record,
+      });
     if (place >= 0) this.entries[place]!.record = record;
     else this.add(name, record);
   }
@@ -68,7 +69,9 @@ export class TxnWrites<Value = KeyRecord> {
   }
 
   asMap(): ReadonlyMap<string, Value | undefined> {
-    return new Map(this.entries.map(({ name, record }) => [name, record]));
+    const map = new Map<string, Value | undefined>();
+    for (const { name, record } of this.entries) map.set(name, record);
+    return map;
   }
 
   clear(): void {
@@ -86,11 +89,14 @@ export class TxnWrites<Value = KeyRecord> {
     return this.undoLog.open();
   }
 
-  /** Keeps the changes. Returns the values that they replaced, oldest first, in which a name may be repeated. */
-  release(savepoint: number): readonly PreviousValue<Value>[] {
-    const replaced = this.undoLog!.close(savepoint);
-    for (const previous of replaced) this.undoLog!.add(previous);
-    return replaced;
+  /** Returns the values that were replaced since an open savepoint, oldest first. A name may be repeated. */
+  replacedSince(savepoint: number): readonly PreviousValue<Value>[] {
+    return this.undoLog!.recordsSince(savepoint);
+  }
+
+  /** Keeps the changes. */
+  release(savepoint: number): void {
+    this.undoLog!.merge(savepoint);
   }
 
   rollBackTo(savepoint: number): void {

@@ -3,44 +3,60 @@
  * on the number of targets, and not on how often they are overwritten.
  */
 
-/** The first records of a savepoint are not checked for duplicates, so that a small command allocates no set. */
-const UNCHECKED_RECORDS = 8;
-
-interface OpenSavepoint {
-  readonly start: number;
-  targets: Set<string> | undefined;
-}
+/** A shorter log is not searched for duplicates, so that a small transaction allocates no set. */
+const COMPACTED_RECORDS_MIN = 64;
 
 export class UndoLog<Undo> {
-  private readonly records: Undo[] = [];
-  private readonly savepoints: OpenSavepoint[] = [];
+  private records: Undo[] = [];
+  /** The number of records before each open savepoint. */
+  private readonly starts: number[] = [];
+  private recordsMax = COMPACTED_RECORDS_MIN;
 
   constructor(private readonly targetOf: (record: Undo) => string) {}
 
+  get isOpen(): boolean {
+    return this.starts.length > 0;
+  }
+
   /** Returns the savepoint's depth, which identifies it until it ends. Ending it also ends all later ones. */
   open(): number {
-    return this.savepoints.push({ start: this.records.length, targets: undefined }) - 1;
+    return this.starts.push(this.records.length) - 1;
   }
 
+  /** A savepoint must be open. */
   add(record: Undo): void {
-    const savepoint = this.savepoints.at(-1);
-    if (savepoint === undefined) return;
-    if (this.records.length - savepoint.start >= UNCHECKED_RECORDS) {
-      const target = this.targetOf(record);
-      savepoint.targets ??= new Set();
-      if (savepoint.targets.has(target)) return;
-      savepoint.targets.add(target);
-    }
-    this.records.push(record);
+    if (this.records.push(record) > this.recordsMax) this.compact();
   }
 
-  /**
-   * Ends a savepoint, and returns its records, oldest first. The caller either undoes them in reverse order, or adds
-   * them again for the enclosing savepoint.
-   */
+  /** Ends a savepoint. Its records now belong to the enclosing one, if there is one. */
+  merge(depth: number): void {
+    while (this.starts.length > depth) this.starts.pop();
+    if (depth > 0) return;
+    while (this.records.length > 0) this.records.pop();
+    this.recordsMax = COMPACTED_RECORDS_MIN;
+  }
+
+  /** Returns the records of an open savepoint, oldest first. */
+  recordsSince(depth: number): Undo[] {
+    return this.records.slice(this.starts[depth]);
+  }
+
+  /** Ends a savepoint, and removes and returns its records, oldest first. */
   close(depth: number): Undo[] {
-    const { start } = this.savepoints[depth]!;
-    while (this.savepoints.length > depth) this.savepoints.pop();
-    return this.records.splice(start);
+    const records = this.records.splice(this.starts[depth]!);
+    this.merge(depth);
+    return records;
+  }
+
+  private compact(): void {
+    const { records, starts } = this;
+    this.records = [];
+    starts.forEach((start, depth) => {
+      const targets = new Set<string>();
+      starts[depth] = this.records.length;
+      for (const record of records.slice(start, starts[depth + 1]))
+        if (targets.size < targets.add(this.targetOf(record)).size) this.records.push(record);
+    });
+    this.recordsMax = Math.max(COMPACTED_RECORDS_MIN, 2 * this.records.length);
   }
 }

@@ -254,8 +254,9 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     const savepoint = writes.savepoint();
     const listChanges = (): readonly KeyChange[] => {
       const before = new Map<string, CompactRecord | undefined>();
-      for (const { name, wasSet, record } of writes.release(savepoint))
+      for (const { name, wasSet, record } of writes.replacedSince(savepoint))
         if (!before.has(name)) before.set(name, wasSet ? record : this.committedRecord(name));
+      writes.release(savepoint);
       return Array.from(before, ([name, record]) => ({
         key: fromKeyName(name),
         before: summarizeKey(record),
