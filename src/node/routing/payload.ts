@@ -23,9 +23,17 @@ import {
   bodyToCommands,
   decodeCall,
   encodeCall,
+  hasPrefix,
 } from '../../slot/model/request-body-codec.js';
 import type { Argv } from '../../slot/model/state-machine.js';
-import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import {
+  ByteReader,
+  ByteWriter,
+  compareRanges,
+  FormatError,
+  fromLatin1,
+  toLatin1,
+} from '../../util/bytes.js';
 import { sumOf } from '../../util/lists.js';
 import type { DistTxn, TableCommand, Watched } from './dist-txn.js';
 
@@ -53,11 +61,10 @@ export function encodePayload(payload: Payload): readonly Argv[] {
 
 /** Decodes a payload. Throws `FormatError` if it is malformed. */
 export function decodePayload(kind: CommandBatch['kind'], encoded: readonly Argv[]): Payload {
-  const name = encoded[0]?.[0];
-  if (kind === 'pipelined' || name === undefined) return bodyFromCommands(kind, encoded);
-  if (name.equals(DIST_TXN)) return decodeDistTxn(encoded.slice(1), encoded[0]![1]);
-  if (!name.equals(WATCH)) return bodyFromCommands(kind, encoded);
-  const watches = encoded.filter(([first]) => first?.equals(WATCH));
+  if (kind === 'pipelined' || encoded.length === 0) return bodyFromCommands(kind, encoded);
+  if (isNamed(encoded[0]!, DIST_TXN)) return decodeDistTxn(encoded);
+  if (!isNamed(encoded[0]!, WATCH)) return bodyFromCommands(kind, encoded);
+  const watches = encoded.filter((argv) => isNamed(argv, WATCH));
   const body = bodyFromCommands(kind, encoded.slice(watches.length));
   return { ...body, watched: watches.map(([, ...args]) => decodeWatchedKeys(args)) };
 }
@@ -69,30 +76,40 @@ export function withNoTouch<P extends Payload>(payload: P): P {
 }
 
 function encodeDistTxn({ watched, commands, unitSizes }: DistTxn): readonly Argv[] {
-  const watches = watched.map(({ groupId, token, keys }) => [WATCHED, toArg(groupId), toArg(token), ...keys]);
-  const tableCommands = commands.flatMap(({ tableId, ...call }, at) => {
-    const encoded = encodeCall(call);
-    return tableId === commands[at - 1]?.tableId ? [encoded] : [[TABLE, toArg(tableId)], encoded];
-  });
   const sizes = unitSizes?.reduce((out, size) => out.varint(size), new ByteWriter().varint(unitSizes.length));
-  return [sizes === undefined ? [DIST_TXN] : [DIST_TXN, sizes.finish()], ...watches, ...tableCommands];
+  const encoded: Argv[] = [sizes === undefined ? [DIST_TXN] : [DIST_TXN, sizes.finish()]];
+  for (const { groupId, token, keys } of watched)
+    encoded.push([WATCHED, toArg(groupId), toArg(token), ...keys]);
+  let tableId: number | undefined;
+  for (const command of commands) {
+    if (command.tableId !== tableId) encoded.push([TABLE, toArg(command.tableId)]);
+    ({ tableId } = command);
+    encoded.push(encodeCall(command));
+  }
+  return encoded;
 }
 
-function decodeDistTxn(encoded: readonly Argv[], sizes: Buffer | undefined): DistTxn {
+function decodeDistTxn(encoded: readonly Argv[]): DistTxn {
   const watched: Watched[] = [];
   const commands: TableCommand[] = [];
   let tableId = 0;
-  for (const argv of encoded) {
-    const [name, first, ...rest] = argv;
-    if (name?.equals(WATCHED)) watched.push({ groupId: parseNumber(first), ...decodeWatchedKeys(rest) });
-    else if (name?.equals(TABLE)) tableId = parseNumber(first);
-    else commands.push({ tableId, ...decodeCall(argv) });
+  for (let at = 1; at < encoded.length; at++) {
+    const argv = encoded[at]!;
+    if (isNamed(argv, TABLE)) tableId = parseNumber(argv[1]);
+    else if (isNamed(argv, WATCHED))
+      watched.push({ groupId: parseNumber(argv[1]), ...decodeWatchedKeys(argv.slice(2)) });
+    else commands.push(hasPrefix(argv) ? { tableId, ...decodeCall(argv) } : { tableId, argv });
   }
+  const sizes = encoded[0]![1];
   if (sizes === undefined) return { kind: 'distTxn', watched, commands };
   const unitSizes = decodeList(new ByteReader(sizes), (input) => input.varint());
   if (sumOf(unitSizes, (size) => size) !== commands.length)
     throw new FormatError('the units of a pipeline do not match its commands');
   return { kind: 'distTxn', watched, commands, unitSizes };
+}
+
+function isNamed(argv: Argv, name: Buffer): boolean {
+  return argv.length > 0 && compareRanges(argv[0]!, 0, argv[0]!.length, name, 0, name.length) === 0;
 }
 
 function decodeWatchedKeys([token, ...keys]: Argv): WatchedKeys {
@@ -101,11 +118,11 @@ function decodeWatchedKeys([token, ...keys]: Argv): WatchedKeys {
 }
 
 function toArg(value: number | string): Buffer {
-  return Buffer.from(String(value), 'latin1');
+  return fromLatin1(String(value));
 }
 
 function parseNumber(arg: Buffer | undefined): number {
-  const text = arg?.toString('latin1') ?? '';
+  const text = arg === undefined ? '' : toLatin1(arg);
   if (!/^\d{1,16}$/.test(text))
     throw new FormatError(`invalid number ${JSON.stringify(text)} in a cross-slot transaction`);
   return Number(text);

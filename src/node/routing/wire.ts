@@ -130,7 +130,10 @@ const REQUEST = union({
   term: struct({ ...QUERY, term: varint }),
 });
 
-const PARTS = list(struct({ groupId: varint, at: struct({ index: varint, term: varint }) }));
+const PARTS = list<PartPosition>({
+  write: (out, { groupId, at }) => void out.varint(groupId).varint(at.index).varint(at.term),
+  read: (input) => ({ groupId: input.varint(), at: { index: input.varint(), term: input.varint() } }),
+});
 
 /** The replies in RESP3 and, for a write, the position of its log entry. From level 9, a transaction's other parts follow. */
 const DONE: Layout<{

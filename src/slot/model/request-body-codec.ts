@@ -87,7 +87,8 @@ export function decodeCall(argv: Argv): Call {
   return { argv: argv.slice(USER_PREFIX_ARGS), user };
 }
 
-function hasPrefix(argv: Argv): boolean {
+/** Returns true if the command has a user or flags. */
+export function hasPrefix(argv: Argv): boolean {
   return hasUserPrefix(argv) || hasFlagsPrefix(argv);
 }
 
