@@ -4,10 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { parseInterval } from '../../src/commands/keys/key-intervals.js';
 import { BlockedCall } from '../../src/node/clients/blocked/blocked-call.js';
 import { BlockedCalls } from '../../src/node/routing/blocked-calls.js';
-import { KeysScanQueue, scanAllKeys } from '../../src/node/routing/keys-scan.js';
+import { collectPages, KeysScanQueue, scanAllKeys } from '../../src/node/routing/keys-scan.js';
 import { scanRange } from '../../src/node/routing/range-scan.js';
 import type { RouteOutcome } from '../../src/node/routing/route.js';
 import { array, bulk, NULL, NULL_ARRAY, OK, type Reply } from '../../src/resp/reply.js';
@@ -43,6 +44,18 @@ class Loop {
     }
   }
 }
+
+test('KEYS also yields if its pages arrive in microtasks', async () => {
+  const loop = new Loop(10);
+  collectPages(
+    Buffer.from('0'),
+    loop,
+    (_, reply) => queueMicrotask(() => reply(done(array([bulk(String(++loop.steps % STEPS)), array([])])))),
+    () => {},
+  );
+  await turn();
+  assert.equal(loop.steps, 10);
+});
 
 for (const iterations of [1, 16]) {
   test(`KEYS reads ${STEPS} pages in ${iterations} iterations`, () => {

@@ -55,9 +55,9 @@ function withKeys(
 function age(cluster: ScriptedFailover): void {
   for (const { node } of cluster.sim.machines) {
     const { history } = node!.leaders as unknown as {
-      history?: { groups: Map<number, { changedAtMs: number }> };
+      history: { groups: Map<number, { changedAtMs: number }> };
     };
-    for (const group of history?.groups.values() ?? []) group.changedAtMs -= QUIET_MS;
+    for (const group of history.groups.values()) group.changedAtMs -= QUIET_MS;
   }
 }
 

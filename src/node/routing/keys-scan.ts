@@ -62,12 +62,12 @@ export function collectPages(
         nextCursor.bytes.toString('latin1') === '0' || (stopAtFirstMatch && keys.items.length > 0);
       if (isDone) return done({ kind: 'done', replies: [found.finish()] });
       cursor = nextCursor.bytes;
-      scanPage();
+      scanInTurn();
     });
   }, scheduler);
-  // The scans of all slots start together, so even a first page may have to wait.
-  if (scheduler.isTimeUp()) scheduler.defer(scanPage);
-  else scanPage();
+  // The scans of all slots start together, and a page may arrive in a microtask, so any page may have to wait.
+  const scanInTurn = (): void => (scheduler.isTimeUp() ? scheduler.defer(scanPage) : scanPage());
+  scanInTurn();
 }
 
 /** The slots that a command covers, addressed by their index in the command's plan. */
