@@ -33,7 +33,14 @@ import { DeliveryQueue } from './delivery-queue.js';
 import { DuplicateFilter } from './duplicate-filter.js';
 import { KeyspaceEventConfig } from './keyspace-events.js';
 import { type Subscriber, Subscriptions } from './subscriptions.js';
-import { isOfKind, type Topic, toTopic } from './topic.js';
+import {
+  isOfKind,
+  parseCountTopic,
+  SWITCH_MASTER_TOPIC,
+  type Topic,
+  toCountTopic,
+  toTopic,
+} from './topic.js';
 import { TopicAnnouncer } from './topic-announcer.js';
 import { TopicSet } from './topic-set.js';
 import {
@@ -237,6 +244,14 @@ export class PubSub {
     }
   }
 
+  /** Returns how many clients a message would reach, from the subscriptions that the reachable nodes have announced. */
+  countReceivers(topic: Topic): number {
+    if (topic === SWITCH_MASTER_TOPIC) return 0;
+    let count = this.localSubscriptions.topics.countReceivers(topic);
+    for (const peer of this.peers) count += this.peerTopics.get(peer)?.countReceivers(topic) ?? 0;
+    return count;
+  }
+
   /** Returns the number of subscribers to each topic in the cluster, excluding pattern subscribers. */
   count(topics: readonly Topic[]): readonly number[] | Promise<readonly number[]> {
     const localCounts = topics.map((topic) => this.localSubscriptions.subscriberCount(topic));
@@ -387,7 +402,9 @@ export class PubSub {
       this.backlog.suspend(from);
     }
     for (const { topic, isAdded } of changes) {
-      if (isAdded) topics.add(topic);
+      const counted = parseCountTopic(topic);
+      if (counted !== undefined) topics.setSubscriberCount(counted.topic, counted.count);
+      else if (isAdded) topics.add(topic);
       else topics.delete(topic);
     }
     this.updateNeedsKeyEvents();
@@ -404,9 +421,17 @@ export class PubSub {
     isAdded: boolean,
     apply: (topic: Topic) => boolean,
   ): TopicChange[] {
-    const changed = topics.filter(apply);
+    const { localSubscriptions } = this;
+    const changes = topics.flatMap((topic): TopicChange[] => {
+      const before = localSubscriptions.subscriberCount(topic);
+      if (apply(topic)) return [{ topic, isAdded }];
+      const count = localSubscriptions.subscriberCount(topic);
+      if (count === before || isOfKind(topic, 'prefix')) return [];
+      localSubscriptions.topics.setSubscriberCount(topic, count);
+      return [{ topic: toCountTopic(topic, count), isAdded: true }];
+    });
     this.updateNeedsKeyEvents();
-    return changed.map((topic) => ({ topic, isAdded }));
+    return changes;
   }
 
   /** Returns the peers to which the frame could be sent. */

@@ -129,7 +129,7 @@ export class TopicAnnouncer {
 
   /** Sends the full list. Concurrent changes are sent as usual, so a topic may arrive twice. */
   private sendFullList(peer: Peer): void {
-    const unsentTopics = this.topics[Symbol.iterator]();
+    const unsentTopics = this.topics.announcements();
     peer.unsentTopics = unsentTopics;
     peer.fullListSeq = Number.POSITIVE_INFINITY;
     this.sendListChunk(peer, unsentTopics, true);

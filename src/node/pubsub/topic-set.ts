@@ -6,7 +6,8 @@
 import type { ChannelKind } from '../../commands/server/session.js';
 import { globMatches } from '../../commands/util/glob.js';
 import { unpooledCopy } from '../../util/bytes.js';
-import { isOfKind, type Topic, topicKind, topicName } from './topic.js';
+import { sumOf } from '../../util/lists.js';
+import { isOfKind, type Topic, toCountTopic, topicKind, topicName } from './topic.js';
 
 export class TopicSet {
   /** Number of topics of each kind. */
@@ -14,6 +15,8 @@ export class TopicSet {
   private readonly sizes = { channel: 0, pattern: 0, shard: 0, prefix: 0 };
   private readonly all = new Set<Topic>();
   private readonly patterns = new Map<Topic, Buffer>();
+  /** The topics that have several subscribers, with their number. */
+  private readonly shared = new Map<Topic, number>();
   /** The topics that are key prefixes. */
   readonly prefixes = new Set<Topic>();
 
@@ -39,6 +42,27 @@ export class TopicSet {
     this.sizes[topicKind(topic)!]--;
     this.patterns.delete(topic);
     this.prefixes.delete(topic);
+    this.shared.delete(topic);
+  }
+
+  setSubscriberCount(topic: Topic, count: number): void {
+    if (count > 1 && this.all.has(topic)) this.shared.set(topic, count);
+    else this.shared.delete(topic);
+  }
+
+  /** Returns how many times a message would be delivered. */
+  countReceivers(topic: Topic): number {
+    const countOf = (subscribed: Topic): number => this.shared.get(subscribed) ?? 1;
+    return (this.all.has(topic) ? countOf(topic) : 0) + sumOf(this.matchingPatterns(topic), countOf);
+  }
+
+  /** Like the iterator, but includes the numbers of subscribers. */
+  *announcements(): Iterator<Topic> {
+    for (const topic of this.all) {
+      yield topic;
+      const count = this.shared.get(topic);
+      if (count !== undefined) yield toCountTopic(topic, count);
+    }
   }
 
   has(topic: Topic): boolean {

@@ -40,3 +40,18 @@ export function topicKind(topic: Topic): ChannelKind | undefined {
 export function topicName(topic: Topic): Buffer {
   return fromLatin1(topic.slice(1));
 }
+
+/**
+ * Nodes announce how many subscribers a topic has as a further topic, which earlier releases ignore. It replaces the
+ * previous number, and a topic without one has a single subscriber.
+ */
+export function toCountTopic(topic: Topic, count: number): Topic {
+  return `#${count} ${topic}`;
+}
+
+export function parseCountTopic(
+  announced: Topic,
+): { readonly topic: Topic; readonly count: number } | undefined {
+  const match = /^#(\d+) /.exec(announced);
+  return match === null ? undefined : { topic: announced.slice(match[0].length), count: Number(match[1]) };
+}
