@@ -31,6 +31,7 @@ const CHANGES: Changes = {
     { channel: a, payload: b, isSharded: true },
   ],
 };
+const tableIds = groupIds.map((_, at) => 200 * at);
 const BY_KIND: { [K in Command['kind']]: Omit<Extract<Command, { kind: K }>, 'kind'>[] } = {
   grant: [true, false].map((isAlone) => ({
     txnId,
@@ -43,13 +44,14 @@ const BY_KIND: { [K in Command['kind']]: Omit<Extract<Command, { kind: K }>, 'ki
   release: [{ txnId }],
   track: [{ nodeId: 12, keys: [a, b] }],
   fetch: [{ txnId, heads: [a], keys: [b], pages: [a, b] }],
+  fetchInternal: [{ txnId, name: 'functions' }],
   fetchNames: [
     { txnId, range: { from: 17, to: undefined, count: 3, isBackwards: false } },
     { txnId, range: { from: '17', to: 'z', count: 3, isBackwards: true } },
   ],
   checkWatch: [{ txnId, token: '7:1', keys: [a] }],
   listParts: [{}],
-  part: [{ txnId, groupIds, changes: encodeChanges(CHANGES) }],
+  part: [{}, { tableIds }].map((tables) => ({ txnId, groupIds, changes: encodeChanges(CHANGES), ...tables })),
   resolve: [true, false].map((commits) => ({ txnId, commits })),
   inquire: [{ txnId }],
   forgetParts: [{ txnIds: [txnId, 'x.8'] }],
@@ -75,8 +77,8 @@ export function encodeExamples(): Record<string, string[]> {
       [...byKind].map(([kind, all]) => [kind, all.map(encodeInternalCommand).map(toHex)]),
     ),
     'changes of a whole slot': [toHex([encodeChanges({ ...CHANGES, clears: true, readKeys: 'all' })])],
-    'part: record': [toHex([encodePartRecord(groupIds, encodeChanges(CHANGES))])],
-    'done: record': [toHex([encodePartRecord(groupIds)])],
+    'part: record': [toHex([encodePartRecord({ groupIds }, encodeChanges(CHANGES))])],
+    'done: record': [toHex([encodePartRecord({ groupIds, tableIds })])],
     pipeline: encodePayload(pipelineOf([1, 2])).map(toHex),
     'single unit': encodePayload(block).map(toHex),
   };

@@ -67,7 +67,10 @@ test('the changes of a part round-trip, also within its record, and every trunca
     fc.property(changes, listOf(fc.nat()), (original, groupIds) => {
       const encoded = encodeChanges(original);
       assert.deepEqual(decodeChanges(encoded), original);
-      assert.deepEqual(decodePartRecord(encodePartRecord(groupIds, encoded)), { groupIds, changes: encoded });
+      assert.deepEqual(decodePartRecord(encodePartRecord({ groupIds }, encoded)), {
+        groupIds,
+        changes: encoded,
+      });
       for (let length = 0; length < encoded.length; length++)
         assert.throws(() => decodeChanges(encoded.subarray(0, length)), FormatError);
     }),

@@ -26,7 +26,9 @@ const part = (txnId: string, groupIds = [1, 2]) =>
 const resolve = (txnId: string, commits: boolean) => internalBatch({ kind: 'resolve', txnId, commits });
 
 test('sole parts and commits change keys, even if the part is in the checkpoint', () => {
-  const parts = new PartKeys(new Map([[`${UNRESOLVED_PREFIX}a`, encodePartRecord([1, 2], changesOf('a'))]]));
+  const parts = new PartKeys(
+    new Map([[`${UNRESOLVED_PREFIX}a`, encodePartRecord({ groupIds: [1, 2] }, changesOf('a'))]]),
+  );
   assert.equal(parts.follow([part('b', [1]), part('c'), resolve('c', false), part('d')]).join(), 'b,B');
   assert.equal(parts.unresolvedKeys.join(), 'a,A,d,D');
   assert.equal(parts.follow([resolve('a', true), resolve('a', true), resolve('c', true)]).join(), 'a,A');

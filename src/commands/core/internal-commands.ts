@@ -28,6 +28,7 @@ import { applyPart, applyResolution, partStateOf, type RunEffect, readTxnCommand
 export function readInternalCommand(view: View, command: InternalCommand): Reply {
   switch (command.kind) {
     case 'fetch':
+    case 'fetchInternal':
     case 'fetchNames':
     case 'checkWatch':
     case 'listParts':

@@ -21,6 +21,7 @@ import {
   decodeChanges,
   decodePartRecord,
   encodePartRecord,
+  INTERNALS_LOCK,
   keysOfWriteSet,
   UNRESOLVED_PREFIX,
 } from '../../slot/txn/part.js';
@@ -42,6 +43,10 @@ export function readTxnCommand(view: View, command: TxnReadCommand): Reply {
   if (slot === undefined) return NOT_GRANTED;
   if (command.kind === 'fetch') return fetchRows(view, slot, command);
   if (command.kind === 'fetchNames') return fetchNames(view, command.range);
+  if (command.kind === 'fetchInternal') {
+    const value = view.internal(command.name);
+    return slot.isLocked(INTERNALS_LOCK) ? LOCKED : value === undefined ? NULL : bulk(value);
+  }
   const { token, keys } = command;
   const names = keys.map(toKeyName);
   return names.some(slot.isLocked) ? NULL : integer(Number(slot.isUntouched(names, token)));
@@ -71,9 +76,10 @@ function fetchNames(view: View, range: ScanRange): Reply {
   return array(items);
 }
 
-export function applyPart(txn: Txn, { txnId, groupIds, changes }: PartCommand, run: RunEffect): Reply {
+export function applyPart(txn: Txn, part: PartCommand, run: RunEffect): Reply {
+  const { txnId, groupIds, changes } = part;
   if (groupIds.length === 1) applyChanges(txn, changes, run);
-  else txn.putInternal(UNRESOLVED_PREFIX + txnId, encodePartRecord(groupIds, changes));
+  else txn.putInternal(UNRESOLVED_PREFIX + txnId, encodePartRecord(part, changes));
   return OK;
 }
 
@@ -81,10 +87,10 @@ export function applyPart(txn: Txn, { txnId, groupIds, changes }: PartCommand, r
 export function applyResolution(txn: Txn, { txnId, commits }: ResolveCommand, run: RunEffect): Reply {
   const record = txn.internal(UNRESOLVED_PREFIX + txnId);
   if (record === undefined) return integer(0);
-  const { groupIds, changes } = decodePartRecord(record);
+  const { changes, ...members } = decodePartRecord(record);
   if (commits) {
     applyChanges(txn, changes, run);
-    txn.putInternal(COMMITTED_PREFIX + txnId, encodePartRecord(groupIds));
+    txn.putInternal(COMMITTED_PREFIX + txnId, encodePartRecord(members));
   }
   txn.putInternal(UNRESOLVED_PREFIX + txnId, undefined);
   return integer(1);

@@ -12,6 +12,7 @@ import { maxReceiptBytes, type PrecomputedReplies } from '../../slot/model/recei
 import { encodeChanges } from '../../slot/txn/part.js';
 import { sumOf } from '../../util/lists.js';
 import type { RouteOutcome } from '../routing/route.js';
+import type { TopologyView } from '../topology/topology-view.js';
 import type { CommitOutcome, Part } from './participant.js';
 import { resolveInOrder } from './resolve-in-order.js';
 import { spansTables, tablesOfTxn } from './txn-id.js';
@@ -28,13 +29,15 @@ export type SendToParticipant = (
 
 export function commitParts(
   node: TxnNode,
+  topology: TopologyView,
   txnId: string,
   parts: readonly Part[],
   send: SendToParticipant,
 ): Promise<CommitOutcome> {
   const groupIds = parts.map(({ groupId }) => groupId);
+  const tables = spansTables(txnId) && { tableIds: groupIds.map((id) => topology.locate(id)!.table.tableId) };
   const encoded = parts.map(({ changes }) => encodeChanges(changes));
-  const bytesMax = node.proposalBytesMax - ENTRY_OVERHEAD_BYTES - 5 * groupIds.length;
+  const bytesMax = node.proposalBytesMax - ENTRY_OVERHEAD_BYTES - 10 * groupIds.length;
   const isTooLarge = ({ receipts }: Part, at: number): boolean =>
     encoded[at]!.length + sumOf(receipts, ({ replies }) => maxReceiptBytes(replies)) > bytesMax;
   if (parts.some(isTooLarge)) return Promise.resolve({ kind: 'aborted', reason: 'tooLarge' });
@@ -76,7 +79,7 @@ export function commitParts(
       ),
     );
   parts.forEach(({ groupId, receipts }, at) => {
-    const part = { kind: 'part', txnId, groupIds, changes: encoded[at]! } as const;
+    const part = { kind: 'part', txnId, groupIds, changes: encoded[at]!, ...tables } as const;
     void send(groupId, part, receipts.length > 0 ? receipts : undefined).then((outcome) =>
       onOutcome(groupId, outcome),
     );

@@ -226,7 +226,7 @@ export class GrantedSlots implements Participants {
 
   commit(parts: readonly Part[], writer: Writer | undefined): Promise<CommitOutcome> {
     this.check();
-    const outcome = commitParts(this.node, this.id, parts, (groupId, command, receipts) => {
+    const outcome = commitParts(this.node, this.topology, this.id, parts, (groupId, command, receipts) => {
       const slot = this.asked.get(groupId);
       if (slot === undefined) this.left.add(groupId);
       if (slot === undefined || (command.kind !== 'part' && !slot.isLeader))

@@ -10,12 +10,18 @@
 import type { Reply } from '../../resp/reply.js';
 import { type InternalCommand, PART_STATES } from '../../slot/model/internal-commands.js';
 import { internalBatch } from '../../slot/model/request-body.js';
-import { COMMITTED_PREFIX, decodePartRecord, listParts, UNRESOLVED_PREFIX } from '../../slot/txn/part.js';
+import {
+  COMMITTED_PREFIX,
+  decodePartRecord,
+  listParts,
+  type PartMembers,
+  UNRESOLVED_PREFIX,
+} from '../../slot/txn/part.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
 import { resolveInOrder } from './resolve-in-order.js';
-import { spansTables, tablesOfTxn } from './txn-id.js';
+import { spansTables } from './txn-id.js';
 import type { TxnNode } from './txn-node.js';
 
 /** A part counts as abandoned if two consecutive sweeps find it. */
@@ -67,13 +73,14 @@ export class PartRecovery {
 
   private async resolve(slot: NodeSlot, txnId: string): Promise<void> {
     const { groupId } = slot.descriptor;
-    const { groupIds } = decodePartRecord(slot.state.internal.get(UNRESOLVED_PREFIX + txnId)!);
+    const members = decodePartRecord(slot.state.internal.get(UNRESOLVED_PREFIX + txnId)!);
+    const { groupIds } = members;
     const { promise: decision, resolve: decide } = Promise.withResolvers<boolean | undefined>();
     // One slot that has no part, or has committed, decides even if others are unavailable.
     const states = groupIds
       .filter((other) => other !== groupId)
       .map(async (other) => {
-        const state = await this.inquire(other, txnId);
+        const state = await this.inquire(other, txnId, members);
         if (state === PART_STATES.none || state === PART_STATES.committed)
           decide(state === PART_STATES.committed);
         return state;
@@ -84,7 +91,7 @@ export class PartRecovery {
     const commits = await decision;
     if (commits === undefined) return;
     const path = spansTables(txnId) ? groupIds.slice(0, groupIds.indexOf(groupId)) : [];
-    const existing = path.filter((other) => this.fateOfGroup(other, txnId) === undefined);
+    const existing = path.filter((other) => this.fateOfGroup(other, members) === undefined);
     const adopted = await resolveInOrder(txnId, existing, commits, (to, step) =>
       this.send(to, 'write', step),
     );
@@ -93,8 +100,8 @@ export class PartRecovery {
       await this.send(groupId, 'write', { kind: 'resolve', txnId, commits: adopted });
   }
 
-  private async inquire(groupId: number, txnId: string): Promise<number | undefined> {
-    const fate = this.fateOfGroup(groupId, txnId);
+  private async inquire(groupId: number, txnId: string, members: PartMembers): Promise<number | undefined> {
+    const fate = this.fateOfGroup(groupId, members);
     // A slot is merged only after it has forgotten its commits. A dropped table leaves the decision to the other slots.
     if (fate !== undefined) return fate === 'merged' ? PART_STATES.none : PART_STATES.unresolved;
     const reply = await this.send(groupId, 'write', { kind: 'inquire', txnId });
@@ -107,10 +114,10 @@ export class PartRecovery {
     listUnresolved: (groupId: number) => Promise<ReadonlySet<string> | undefined>,
   ): Promise<void> {
     const { internal } = slot.state;
-    const groupsOf = (txnId: string): readonly number[] =>
-      decodePartRecord(internal.get(COMMITTED_PREFIX + txnId)!).groupIds.filter(
-        (groupId) => this.fateOfGroup(groupId, txnId) === undefined,
-      );
+    const groupsOf = (txnId: string): readonly number[] => {
+      const members = decodePartRecord(internal.get(COMMITTED_PREFIX + txnId)!);
+      return members.groupIds.filter((groupId) => this.fateOfGroup(groupId, members) === undefined);
+    };
     const groups = txnIds.map(groupsOf);
     const lists = new Map<number, ReadonlySet<string> | undefined>();
     await Promise.all(
@@ -130,11 +137,15 @@ export class PartRecovery {
   }
 
   /** Returns undefined if the group exists, or this node has yet to learn of it. */
-  private fateOfGroup(groupId: number, txnId: string): 'merged' | 'dropped' | undefined {
+  private fateOfGroup(
+    groupId: number,
+    { groupIds, tableIds }: PartMembers,
+  ): 'merged' | 'dropped' | undefined {
     const topology = this.node.publishedTopology();
     if (topology.locate(groupId) !== undefined || topology.splitCreating(groupId) !== undefined)
       return undefined;
-    if (tablesOfTxn(txnId).some((tableId) => topology.isTableDropped(tableId))) return 'dropped';
+    const tableId = tableIds?.[groupIds.indexOf(groupId)];
+    if (tableId !== undefined && topology.isTableDropped(tableId)) return 'dropped';
     return topology.isGroupGone(groupId) ? 'merged' : undefined;
   }
 

@@ -1,7 +1,4 @@
-/**
- * The id of an attempt: `process.number`. If it uses several tables, their ids follow as `/table/table...`. Parts name only
- * groups, so the id is what tells recovery that a group has disappeared with its table.
- */
+/** The id of an attempt: `process.number`. If it may use several tables, their ids follow as `/table/table...`. */
 export function formatTables(tableIds: ReadonlySet<number>): string {
   return tableIds.size > 1 ? ['', ...tableIds].join('/') : '';
 }

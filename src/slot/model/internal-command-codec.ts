@@ -9,10 +9,11 @@
  *   release  txnId
  *   track    nodeId key ...
  *   fetch    txnId heads keys pages
+ *   internal txnId name                            fetchInternal
  *   list     txnId from count [to]                 fetchNames; a negative count scans backward
  *   watched  txnId token key ...                   checkWatch
  *   parts                                          listParts
- *   part     txnId groupIds changes
+ *   part     txnId groupIds changes [tableIds]
  *   resolve  txnId commits
  *   inquire  txnId
  *   done     txnId ...                             forgetParts
@@ -84,8 +85,10 @@ export function isInternalCommand(argv: Argv): boolean {
 
 export function encodeInternalCommand(command: InternalCommand): Argv {
   switch (command.kind) {
-    case 'part':
-      return [PART, latin1(command.txnId), encodeGroupIds(command.groupIds), command.changes];
+    case 'part': {
+      const argv = [PART, latin1(command.txnId), encodeIds(command.groupIds), command.changes];
+      return command.tableIds === undefined ? argv : [...argv, encodeIds(command.tableIds)];
+    }
     case 'resolve':
       return [RESOLVE, latin1(command.txnId), command.commits ? ONE : ZERO];
     case 'inquire':
@@ -106,6 +109,8 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
         latin1(command.txnId),
         ...[command.heads, command.keys, command.pages].map(encodeList),
       ];
+    case 'fetchInternal':
+      return [encodeName('internal'), latin1(command.txnId), latin1(command.name)];
     case 'fetchNames': {
       const { from, to, count, isBackwards } = command.range;
       const args = [command.txnId, formatScanPosition(from), String(isBackwards ? -count : count)];
@@ -217,14 +222,15 @@ export function decodeInternalCommand(argv: Argv): InternalCommand {
 const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new Map(
   Object.entries({
     part: (input): InternalCommand => {
-      const [txnId, groupIds] = [input.text(), new ByteReader(input.next())];
-      return {
-        kind: 'part',
-        txnId,
-        groupIds: decodeList(groupIds, () => groupIds.varint()),
-        changes: input.next(),
-      };
+      const [txnId, groupIds, changes] = [input.text(), decodeIds(input.next()), input.next()];
+      const part = { kind: 'part', txnId, groupIds, changes } as const;
+      return input.hasMore ? { ...part, tableIds: decodeIds(input.next()) } : part;
     },
+    internal: (input): InternalCommand => ({
+      kind: 'fetchInternal',
+      txnId: input.text(),
+      name: input.text(),
+    }),
     resolve: (input): InternalCommand => ({
       kind: 'resolve',
       txnId: input.text(),
@@ -387,10 +393,14 @@ function decodeMetadataTxn(arg: Buffer): MetadataTxn {
   }
 }
 
-function encodeGroupIds(groupIds: readonly number[]): Buffer {
-  const out = new ByteWriter(2 * groupIds.length + 8).varint(groupIds.length);
-  for (const groupId of groupIds) out.varint(groupId);
+function encodeIds(ids: readonly number[]): Buffer {
+  const out = new ByteWriter(2 * ids.length + 8).varint(ids.length);
+  for (const id of ids) out.varint(id);
   return out.finish();
+}
+
+function decodeIds(bytes: Buffer): number[] {
+  return decodeList(new ByteReader(bytes), (input) => input.varint());
 }
 
 function formatScanPosition(position: ScanPosition): string {

@@ -55,6 +55,7 @@ export interface GrantCommand extends Pick<FetchCommand, 'txnId' | 'heads' | 'ke
 /** All but `listParts` fail unless the transaction holds the grant. They also return expired keys. */
 export type TxnReadCommand =
   | FetchCommand
+  | { readonly kind: 'fetchInternal'; readonly txnId: string; readonly name: string }
   | { readonly kind: 'fetchNames'; readonly txnId: string; readonly range: ScanRange }
   | {
       readonly kind: 'checkWatch';
@@ -94,6 +95,8 @@ export interface PartCommand {
   readonly kind: 'part';
   readonly txnId: string;
   readonly groupIds: readonly number[];
+  /** The table of each group. Absent if they are all in one. */
+  readonly tableIds?: readonly number[];
   readonly changes: Buffer;
 }
 

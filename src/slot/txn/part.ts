@@ -7,8 +7,9 @@
  *   effect  = bytes key | list of commands
  *   notice  = u8 kind (0 event, 1 message, 2 sharded message) | list of arguments
  *
- *   part:<txnId> = list of group ids | changes        from the part until its resolution
- *   done:<txnId> = list of group ids                  from the commit until no slot has an unresolved part
+ *   part:<txnId> = members | changes        from the part until its resolution
+ *   done:<txnId> = members                  from the commit until no slot has an unresolved part
+ *   members      = list of group ids | list of their table ids, which is empty if they are all in one table
  *
  * A list starts with its length as a varint. `slot/state/write-set.ts` encodes write sets.
  */
@@ -16,6 +17,7 @@ import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import {
   type InternalCommand,
   isOnlyPart,
+  type PartCommand,
   weightOfChanges,
   weightOfInternalCommand,
 } from '../model/internal-commands.js';
@@ -44,6 +46,9 @@ export interface KeyEffects {
   readonly key: Buffer;
   readonly commands: readonly Argv[];
 }
+
+/** A part that changes internal records, such as function libraries, locks the whole slot. */
+export const INTERNALS_LOCK = EVERY_KEY;
 
 const [CLEARS, READS_ALL] = [1, 2];
 
@@ -118,9 +123,10 @@ export function lazyLocksOf(changes: () => Buffer): () => KeyLockSet {
 }
 
 function locksOfChanges(bytes: Buffer): KeyLockSet {
-  const { clears, writeSet, effects, readKeys } = decodeChanges(bytes);
+  const { clears, writeSet, effects, readKeys, internals } = decodeChanges(bytes);
   const locks = new Map<string, LockMode>();
   if (clears) return locks.set(EVERY_KEY, 'exclusive');
+  if (internals.length > 0) return locks.set(INTERNALS_LOCK, 'exclusive');
   for (const name of readKeys === 'all' ? [EVERY_KEY] : readKeys) locks.set(name, 'shared');
   for (const key of keysOfWriteSet(writeSet)) locks.set(key.toString('latin1'), 'exclusive');
   for (const { key } of effects) locks.set(key.toString('latin1'), 'exclusive');
@@ -130,22 +136,28 @@ function locksOfChanges(bytes: Buffer): KeyLockSet {
 export const UNRESOLVED_PREFIX = 'part:';
 export const COMMITTED_PREFIX = 'done:';
 
-export interface PartRecord {
-  /** The groups that have a part of the transaction, including this one. */
-  readonly groupIds: readonly number[];
+/** The groups that have a part of the transaction, including this one. */
+export type PartMembers = Pick<PartCommand, 'groupIds' | 'tableIds'>;
+
+export interface PartRecord extends PartMembers {
   /** Empty once the part is resolved. */
   readonly changes: Buffer;
 }
 
-export function encodePartRecord(groupIds: readonly number[], changes?: Buffer): Buffer {
+export function encodePartRecord({ groupIds, tableIds = [] }: PartMembers, changes?: Buffer): Buffer {
   const out = new ByteWriter(2 * groupIds.length + 8 + (changes?.length ?? 0)).varint(groupIds.length);
   for (const groupId of groupIds) out.varint(groupId);
+  out.varint(tableIds.length);
+  for (const tableId of tableIds) out.varint(tableId);
   return (changes === undefined ? out : out.raw(changes)).finish();
 }
 
 export function decodePartRecord(bytes: Buffer): PartRecord {
   const input = new ByteReader(bytes);
-  return { groupIds: decodeList(input, () => input.varint()), changes: input.raw(input.remaining) };
+  const groupIds = decodeList(input, () => input.varint());
+  const tableIds = decodeList(input, () => input.varint());
+  const changes = input.raw(input.remaining);
+  return tableIds.length === 0 ? { groupIds, changes } : { groupIds, tableIds, changes };
 }
 
 /** Returns the changes that a command makes to keys, if it is a part or a resolution that makes any. */
