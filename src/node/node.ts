@@ -129,6 +129,7 @@ export class Node implements SessionDeps {
     this.scripts = new ScriptManager(
       env.memory,
       () => new SessionQueue(this.router, `${this.incarnation}:scripts`),
+      () => this.topology().featureLevel,
     );
     this.registration = new Registration(runtime, {
       onIdentity: (identity) => this.peers.connect(identity),

@@ -7,8 +7,11 @@ import type { Args, CommandSpec } from '../commands/core/command-spec.js';
 import type { Reply } from '../resp/reply.js';
 
 export interface ScriptCallObserver {
-  /** Called before each command. May return a callback, which then receives the command's reply. */
-  onCall(spec: CommandSpec, argv: Args): ((reply: Reply) => void) | undefined;
+  /**
+   * Called before each command. May return a callback, which receives the command's reply. That returns another one,
+   * which is called unless the run is discarded and repeated.
+   */
+  onCall(spec: CommandSpec, argv: Args): ((reply: Reply) => () => void) | undefined;
 }
 
 export const scriptCalls: { observer: ScriptCallObserver | undefined } = { observer: undefined };

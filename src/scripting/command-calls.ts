@@ -29,10 +29,11 @@ import { runWrite } from '../commands/core/run-write.js';
 import { recordKeyspaceEvents } from '../commands/keys/keyspace-events.js';
 import type { ScriptEngine, ScriptEnvironment, Suspension } from '../commands/scripts/script-engine.js';
 import { error, type Reply } from '../resp/reply.js';
+import { hasFlag, ONE_DATABASE } from '../slot/model/call-flags.js';
 import { PageFault, type PageNeed, type ReadContext, type Savepoint, type View } from '../slot/model/txn.js';
 import { InvariantError } from '../util/assert.js';
 import { toLatin1 } from '../util/bytes.js';
-import { pushAll } from '../util/lists.js';
+import { pushAll, sumOf } from '../util/lists.js';
 import type { ScriptCallObserver } from './call-observer.js';
 import {
   deterministicReply,
@@ -158,9 +159,15 @@ export class CommandCalls implements CommandExecutor {
       if (!isWriteCommand && reply.kind !== 'null')
         this.recentReads[this.reads++ % RECENT_READS] = { request, reply };
     }
-    onReply?.(reply);
+    if (onReply !== undefined) this.report(onReply(reply), originalArgv);
     // Within one large key, a guess would lead back to earlier elements, as with the cursor of HSCAN.
     return this.missingPages[missed]?.kind === 'record' ? (this.guessReply(request) ?? reply) : reply;
+  }
+
+  private report(report: () => void, argv: Args): void {
+    const { journal } = this.environment.view;
+    if (journal === undefined) report();
+    else journal.whenFinal(report, sumOf(argv, lengthOf));
   }
 
   /** Prefers a call that differs only in its key. */
@@ -212,6 +219,8 @@ export class CommandCalls implements CommandExecutor {
       () => {
         const publishEvents = recordKeyspaceEvents(spec, view, argv, context.nowMs);
         const reply = runWrite(view, request, spec, argv, context, engine);
+        if (traitsOf(spec).coversDatabases && !hasFlag(context, ONE_DATABASE))
+          view.surroundings?.clearOtherDatabases();
         publishEvents?.(reply);
         return reply;
       },
@@ -251,6 +260,10 @@ export class CommandCalls implements CommandExecutor {
       throw thrown;
     }
   }
+}
+
+function lengthOf({ length }: Buffer): number {
+  return length;
 }
 
 /** Claims all keys that the command may access, including those that are not among its key arguments. */

@@ -9,6 +9,7 @@ export interface CommandTraits {
   readonly isForbidden: boolean;
   readonly mayReplicate: boolean;
   readonly claimsAllKeys: boolean;
+  readonly coversDatabases: boolean;
 }
 
 const traitsBySpec = new Map<CommandSpec, CommandTraits>();
@@ -22,5 +23,6 @@ function deriveTraits(spec: CommandSpec): CommandTraits {
     isForbidden: spec.flags.includes('noscript'),
     mayReplicate: mayReplicate(spec),
     claimsAllKeys: spec.policy?.request === 'all_shards' || spec.routing !== undefined,
+    coversDatabases: spec.routing === 'databases',
   };
 }

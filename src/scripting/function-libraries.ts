@@ -1,19 +1,24 @@
 /**
  * Redis Functions: loads Lua libraries (FUNCTION LOAD) and calls the functions that they register (FCALL).
  *
- * Every call starts from a *memory image*, a snapshot of the Lua VM's memory taken right after the library
- * was loaded, so the library's variables are reset to their initial values each time. In Redis they persist
- * until a restart, but only on the server that ran the call. Talus cannot allow that, because replicas
- * restart at different times, and would then hold different values and diverge.
+ * Every call starts from a *memory image*, a snapshot of the Lua VM's memory. A call that is in the log uses
+ * the one taken right after the library was loaded, so that all replicas agree. Any other call sees what earlier
+ * calls on this node have left in the library's variables (`scripting/library-state.ts`).
  *
  * While a library is loading, its only global is `redis`, which it uses to register functions. Afterwards it
  * sees the same globals as a script.
  */
 import { CommandError } from '../commands/core/command-spec.js';
-import type { FunctionLibrary, LibraryFunction, ScriptInput } from '../commands/scripts/script-engine.js';
+import type {
+  FunctionLibrary,
+  LibraryFunction,
+  Script,
+  ScriptInput,
+} from '../commands/scripts/script-engine.js';
 import { parseShebang } from '../commands/scripts/shebang.js';
 import { CompiledCache } from './compiled-cache.js';
 import { ERROR_HANDLER } from './environment.js';
+import { type Fingerprint, fingerprintOf, LibraryState } from './library-state.js';
 import { INVALID_NAME } from './register-function.js';
 import { fromByteString } from './reply-conversion.js';
 import { type Invocation, pushStringArray, readStringField, type ScriptRunner } from './runner.js';
@@ -41,6 +46,7 @@ interface LoadingState {
 
 export class FunctionLibraries {
   private readonly cache = new CompiledCache<LoadedLibrary>((code) => this.load(code));
+  private readonly fingerprints = new WeakMap<LoadedLibrary, Fingerprint>();
   private loadingState: LoadingState | undefined;
 
   constructor(private readonly runner: ScriptRunner) {}
@@ -49,7 +55,12 @@ export class FunctionLibraries {
     return this.cache.get(code, this.runner.memory.scriptCache);
   }
 
-  invocation({ image }: LoadedLibrary, { name, ref }: LibraryFunction, input: ScriptInput): Invocation {
+  invocation(
+    library: LoadedLibrary,
+    { name, ref }: LibraryFunction,
+    input: ScriptInput,
+    { code, state }: Script,
+  ): Invocation {
     const prepareStack = (vm: LuaVm): number => {
       vm.lua.lua_rawgeti(vm.main, REGISTRY, this.loadingState!.handlerRef);
       vm.lua.lua_rawgeti(vm.main, REGISTRY, ref);
@@ -57,7 +68,21 @@ export class FunctionLibraries {
       pushStringArray(vm, input.args);
       return 2;
     };
-    return { image, prepareStack, name: () => name };
+    if (state === undefined) return { image: library.image, prepareStack, name: () => name };
+    const initial = this.fingerprints.getOrInsertComputed(library, () =>
+      this.runner.runWithLimits((sandbox) =>
+        fingerprintOf(sandbox.reset(library.image, STEPS_MAX, undefined), library),
+      ),
+    );
+    const variables = new LibraryState(library, initial, code, state);
+    return {
+      get image() {
+        return variables.image;
+      },
+      prepareStack,
+      name: () => name,
+      onEnd: (sandbox) => variables.save(sandbox),
+    };
   }
 
   private load(code: Buffer): LoadedLibrary {

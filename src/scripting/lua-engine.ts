@@ -68,9 +68,10 @@ export class LuaEngine implements ScriptEngine {
   }
 
   private prepare(
-    { code, functionName }: Script,
+    called: Script,
     input: ScriptInput,
   ): { readonly invocation: Invocation; readonly flags: ReadonlySet<ScriptFlag> | undefined } {
+    const { code, functionName } = called;
     if (functionName === undefined) {
       const script = this.scripts.get(code);
       return {
@@ -79,8 +80,11 @@ export class LuaEngine implements ScriptEngine {
       };
     }
     const library = this.libraries.get(code);
-    const called = library.functions.find(({ name }) => name === functionName)!;
-    return { invocation: this.libraries.invocation(library, called, input), flags: called.flags };
+    const registered = library.functions.find(({ name }) => name === functionName)!;
+    return {
+      invocation: this.libraries.invocation(library, registered, input, called),
+      flags: registered.flags,
+    };
   }
 
   /**

@@ -29,6 +29,8 @@ export interface Invocation {
   prepareStack(vm: LuaVm): number;
   /** Returns the script's name for error messages. */
   name(): string;
+  /** Called when the script has returned or raised an error, and its reply is complete. */
+  onEnd?(sandbox: Sandbox): void;
 }
 
 export class ScriptRunner {
@@ -85,7 +87,7 @@ export class ScriptRunner {
       const status = await vm.suspender!.protectedCall(invocation.prepareStack(vm), suspension, () =>
         pooled.recordMemory(),
       );
-      return resultToReply(sandbox, status, invocation.name);
+      return finish(sandbox, status, invocation);
     } catch (thrown) {
       throw isLimitError(thrown) ? new CommandError(LIMIT_EXCEEDED) : thrown;
     } finally {
@@ -139,11 +141,13 @@ export class ScriptRunner {
 
 function invoke(sandbox: Sandbox, invocation: Invocation, executor: CommandExecutor, steps: number): Reply {
   const vm = sandbox.reset(invocation.image, steps, executor);
-  return resultToReply(
-    sandbox,
-    vm.lua.lua_pcall(vm.main, invocation.prepareStack(vm), 1, 1),
-    invocation.name,
-  );
+  return finish(sandbox, vm.lua.lua_pcall(vm.main, invocation.prepareStack(vm), 1, 1), invocation);
+}
+
+function finish(sandbox: Sandbox, status: number, invocation: Invocation): Reply {
+  const reply = resultToReply(sandbox, status, invocation.name);
+  invocation.onEnd?.(sandbox);
+  return reply;
 }
 
 /**

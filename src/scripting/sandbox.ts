@@ -61,6 +61,11 @@ export class Sandbox {
   /** Captures the VM's memory as an image that `reset` can restore. */
   captureImage(): MemoryImage {
     this.collectGarbage();
+    return this.captureWithGarbage();
+  }
+
+  /** This is faster, and Lua collects the garbage later as it would in a VM that is never reset. */
+  captureWithGarbage(): MemoryImage {
     return captureSharedImage(this.host.vm, this.baseImage);
   }
 

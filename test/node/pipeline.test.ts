@@ -172,6 +172,14 @@ for (const command of ['EVAL return 0', 'MSET a 1 b 2'])
     assert.deepEqual(harness.replies, new Array(200).fill(`${command} -> noLeader`));
   });
 
+test('a script without keys goes to whichever slot gets a leader first', async () => {
+  const harness = withLeader(2, []);
+  await send(harness, 'EVAL return 0');
+  harness.setLeader(2, 1, TABLE.groups[1]!.groupId);
+  await harness.clock.pass(10);
+  assert.equal(harness.sentCommands.length, 1);
+});
+
 test('a pipeline waits only once for a layout that this node does not learn', async () => {
   const harness = withLeader(SELF);
   harness.onLocal = ({ request }) => request.done({ kind: 'rejected', reason: 'moved' });

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { PARTS_LEVEL } from '../../src/cluster/features.js';
 import { SELF } from './router-harness.js';
 import { SessionHarness, table } from './session-harness.js';
 
@@ -94,10 +95,17 @@ test('a script with the no-writes flag runs as a read', async () => {
   }
 });
 
+/** Once all nodes are upgraded, libraries are changed by transactions, which `test/sim/scripts-on-one-server.test.ts` covers. */
+function mixedCluster(): SessionHarness {
+  const harness = new SessionHarness(TABLE);
+  harness.publish(2, [TABLE], PARTS_LEVEL - 1);
+  return harness;
+}
+
 const LIBRARY = `#!lua name=lib\\nredis.register_function('f',function(keys) return redis.call('incr',keys[1]) end)`;
 
-test('a library is available in all slots when FUNCTION LOAD returns', async () => {
-  const client = new SessionHarness(TABLE).connect();
+test('in a mixed cluster, a library is available in all slots when FUNCTION LOAD returns', async () => {
+  const client = mixedCluster().connect();
   const calls = KEYS.map((key) => `FCALL f 1 ${key}`);
   assert.equal(
     await client.send(`FUNCTION LOAD "${LIBRARY}"`, ...calls),
@@ -110,8 +118,8 @@ test('a library is available in all slots when FUNCTION LOAD returns', async () 
   );
 });
 
-test('a change of the libraries in a transaction has reached all slots when EXEC returns', async () => {
-  const client = new SessionHarness(TABLE).connect();
+test('in a mixed cluster, a change of the libraries in a transaction has reached all slots when EXEC returns', async () => {
+  const client = mixedCluster().connect();
   const callAll = () => client.send(...KEYS.map((key) => `FCALL f 1 ${key}`));
   const repeated = (reply: string) => KEYS.map(() => reply).join('|');
   await client.send(`FUNCTION LOAD "${LIBRARY}"`);
@@ -148,10 +156,10 @@ test('EVALSHA in a transaction recovers from a SCRIPT FLUSH on another node', as
   assert.match(await call(), /\*1\|:3$/);
 });
 
-test('a slot that lacks a library receives it on first use', async () => {
-  const harness = new SessionHarness(TABLE);
+test('in a mixed cluster, a slot that lacks a library receives it on first use', async () => {
+  const harness = mixedCluster();
   await harness.connect().send(`FUNCTION LOAD "${LIBRARY}"`);
-  const otherNode = new SessionHarness(TABLE);
+  const otherNode = mixedCluster();
   // Only the first slot has the library, as if the node that loaded it had failed before it reached the
   // others.
   const first = TABLE.groups[0]!.groupId;

@@ -118,7 +118,11 @@ export class SessionHarness {
       router: routing.router,
       leaders: routing.leaders,
       passwordVerifier,
-      scripts: new ScriptManager(routing.env.memory, () => new SessionQueue(routing.router, 'life:scripts')),
+      scripts: new ScriptManager(
+        routing.env.memory,
+        () => new SessionQueue(routing.router, 'life:scripts'),
+        () => this.topology.featureLevel,
+      ),
       pubsub: new PubSub(routing.env, { send: () => false }, { nodeId: SELF, topology: () => this.topology }),
       databases: {
         count: 16,

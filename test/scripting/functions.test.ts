@@ -72,7 +72,7 @@ test('functions have the environment of Redis', { skip }, async () => {
   await compare('fcall_ro', 'fails', '0');
 });
 
-test("a library's variables are reset to their initial values on each call", { skip }, async () => {
+test("a call from the log starts with the initial values of the library's variables", { skip }, async () => {
   for (let round = 0; round < 3; round++)
     assert.equal(show(await pair.ours(argv(['fcall', 'own', '0']))), ':1');
 });

@@ -1,7 +1,9 @@
 /** Regression tests for transactions on the node that runs them. The keys `a` and `b` are in different slots. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SlotClock } from '../../src/slot/model/slot-clock.js';
 import { Slot } from '../../src/slot/slot.js';
+import { ActiveExpiry } from '../../src/slot/state/expiry/active-expiry.js';
 import { ASYNC_TABLE } from './async-workload.js';
 import { asyncTable, withScriptedFailover } from './scripted-failover.js';
 
@@ -81,4 +83,110 @@ test('a request that fetches too much from another node does not fail the others
     large.send(`MGET b ${keys.join(' ')}`);
     assert.deepEqual(await small.run('MGET a b'), [['1', '2']]);
     assert.match(JSON.stringify(await large.replies()), /larger than client-output-buffer-max/);
+  }));
+
+test('recovery does not take a slot that was merged away for one whose table was dropped', ({ mock }) =>
+  withScriptedFailover({ slots: 3, asyncTable: asyncTable(1) }, async (cluster) => {
+    const { sim } = cluster;
+    const [first, ...others] = sim.placement.topology!.tables[0]!.groups.map(({ groupId }) => groupId);
+    const { execute } = Slot.prototype;
+    // Only the first slot gets its part, and it cannot reach the others for now.
+    const lossy = mock.method(
+      Slot.prototype,
+      'execute',
+      function (this: Slot<unknown>, ...args: Parameters<typeof execute>) {
+        const [{ body }] = args;
+        const command = body.kind === 'step' ? body.command : undefined;
+        if (command?.kind === 'part' && this.descriptor.groupId !== first)
+          this.admission.lockQueue.grants.release(command.txnId);
+        else if (command?.kind === 'inquire' || command?.kind === 'resolve')
+          args[0].done({ kind: 'unknown' });
+        else execute.apply(this, args);
+      },
+    );
+    await cluster.lead(1);
+    // The keys `b` and `a` are in the first and in the last slot.
+    cluster.connect().send('MULTI', 'MSET a 1 b 1', `SELECT ${ASYNC_TABLE}`, 'SET x 1', 'EXEC');
+    await cluster.pass(100);
+    const { manager } = sim.placement.pm!;
+    await sim.scheduler.settle(manager.dropTable(ASYNC_TABLE), 1e7, 'the drop');
+    await sim.scheduler.settle(manager.operations.mergeSlot('default', 1), 1e7, 'the merge');
+    await sim.wait('the merge', 20_000, () => !sim.groupIds().includes(others.at(-1)!));
+    await cluster.pass(1000);
+    lossy.mock.restore();
+    await cluster.pass(1000);
+    assert.deepEqual(await cluster.connect().run('MGET a b'), [[null, null]]);
+  }));
+
+test('a script without keys does not need the first slot', ({ mock }) =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.placeLeaders([2, 3]);
+    const [first] = cluster.sim.groupIds();
+    const { execute } = Slot.prototype;
+    // The client's node still knows the slot's last leader when the script arrives.
+    mock.method(
+      Slot.prototype,
+      'execute',
+      function (this: Slot<unknown>, ...args: Parameters<typeof execute>) {
+        if (this.descriptor.groupId === first) args[0].done({ kind: 'rejected', reason: 'notLeader' });
+        else execute.apply(this, args);
+      },
+    );
+    const client = cluster.connect();
+    client.send(script(`return redis.call('INCR', 'a')`));
+    for (const slot of cluster.sim.replicasOf(first!)) mock.method(slot.raft, 'step', () => {});
+    assert.deepEqual(await client.replies(), [1]);
+  }));
+
+test('a transaction does not see a hash field that has expired for an earlier read', ({ mock }) =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.lead(1);
+    const client = cluster.connect();
+    await client.run('HSET a kept 1 old 1 brief 1', 'HPEXPIRE a 100 FIELDS 1 brief');
+    // The clock of the key's slot is ahead, and the entry that stamps it leaves the field in place.
+    const slot = cluster.leaders[1]!;
+    const aheadMs = slot.clock.nowMs() + 200;
+    const stamp = Object.getOwnPropertyDescriptor(SlotClock.prototype, 'lastStampMs')!.get!;
+    mock.getter(SlotClock.prototype, 'lastStampMs', function (this: SlotClock) {
+      return Math.max(stamp.call(this), this === slot.clock ? aheadMs : 0);
+    });
+    const [keys] = await client.run(script(`return redis.call('HKEYS', 'a')`, 'b'));
+    assert.deepEqual((keys as string[]).toSorted(), ['kept', 'old']);
+  }));
+
+test('a transaction that has seen a hash field as expired leaves a stamp past the expiry', ({ mock }) =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.lead(1);
+    const client = cluster.connect();
+    await client.run('HSET a kept 1 brief 1', 'HPEXPIRE a 200 FIELDS 1 brief');
+    const [[expireAtMs]] = (await client.run('HPEXPIRETIME a FIELDS 1 brief')) as [[number]];
+    const exists = script(`return redis.call('HEXISTS', 'a', 'brief')`, 'a');
+    mock.method(ActiveExpiry.prototype, 'checkExpired', () => {});
+    await cluster.pass(300);
+    assert.deepEqual(await client.run(exists), [0]);
+    assert.ok(cluster.leaders[1]!.clock.lastStampMs >= expireAtMs);
+  }));
+
+test('MONITOR and commandstats report the calls of a script once, however often it starts', () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.placeLeaders([1, 2]);
+    const lines: string[] = [];
+    const monitor = cluster.sim.connect(1, {
+      reply: (reply) => void (reply.kind === 'simple' && lines.push(reply.text)),
+      closed: () => {},
+    })!;
+    monitor.send(Buffer.from('MONITOR\r\n'));
+    await cluster.pass(50);
+    const client = cluster.connect();
+    // The script is tried as a read, then misses a key on another node, and then has to yield.
+    const code = `redis.call('STRLEN', 'b') redis.call('INCR', 'b') redis.call('INCR', 'a') for i = 1, 3000000 do end return 1`;
+    assert.deepEqual(await client.run(script('return 0'), script(code)), [0, 1]);
+    await cluster.pass(50);
+    assert.deepEqual(
+      lines.flatMap((line) => line.split(' lua] ').slice(1)),
+      ['"STRLEN" "b"', '"INCR" "b"', '"INCR" "a"'],
+    );
+    const stats = String(await client.run('INFO commandstats'));
+    assert.match(stats, /cmdstat_strlen:calls=1,/);
+    assert.match(stats, /cmdstat_incr:calls=2,/);
   }));

@@ -67,7 +67,7 @@ const publish = {
   local: (session, args) => session.pubsub.publish('channel', args[1]!, args[2]!),
   write(txn, args) {
     txn.publish({ channel: args[1]!, payload: args[2]!, isSharded: false });
-    return integer(0);
+    return integer(txn.surroundings?.countReceivers(args[1]!, false) ?? 0);
   },
 } as const satisfies PublishCommand;
 
@@ -84,7 +84,7 @@ const spublish = {
   local: (session, args) => session.pubsub.publish('shard', args[1]!, args[2]!),
   write(txn, args) {
     txn.publish({ channel: args[1]!, payload: args[2]!, isSharded: true });
-    return integer(0);
+    return integer(txn.surroundings?.countReceivers(args[1]!, true) ?? 0);
   },
 } as const satisfies PublishCommand;
 

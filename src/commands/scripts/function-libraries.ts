@@ -1,20 +1,17 @@
 /**
  * Stores a slot's function libraries. They are kept in a single internal record, in the same format that
  * FUNCTION DUMP returns.
- *
- * All slots of a table have the same libraries. A change is applied to the first slot and then copied to the
- * others (`node/clients/script-manager.ts`).
+ * `commands/scripts/shared-libraries.ts` keeps the records of all slots alike.
  */
 
 import { decodeDumpPayload, encodeDumpPayload } from '../../rdb/dump-payload.js';
 import { Input, MalformedValue, ShortInput } from '../../rdb/input.js';
 import { readString, writeString } from '../../rdb/strings.js';
-import type { Txn, View } from '../../slot/model/txn.js';
 import { ByteWriter } from '../../util/bytes.js';
 import { CommandError } from '../core/command-spec.js';
 import type { FunctionLibrary, ScriptEngine } from './script-engine.js';
 
-const RECORD = 'functions';
+export const LIBRARIES_RECORD = 'functions';
 /** The RDB opcode that precedes each library's code. */
 const LIBRARY_OPCODE = 245;
 const PRE_GA_LIBRARY_OPCODE = 246;
@@ -35,8 +32,7 @@ const libraryCache = new WeakMap<
 >();
 const NONE: readonly LoadedLibrary[] = [];
 
-export function loadLibraries(view: View, engine: ScriptEngine): readonly LoadedLibrary[] {
-  const record = view.internal(RECORD);
+export function parseLibraries(record: Buffer | undefined, engine: ScriptEngine): readonly LoadedLibrary[] {
   if (record === undefined) return NONE;
   const cached = libraryCache.get(record);
   if (cached?.version === engine.version) return cached.libraries;
@@ -80,11 +76,11 @@ export function addLibraries(
   return all;
 }
 
-export function storeLibraries(txn: Txn, libraries: readonly LoadedLibrary[]): void {
+export function toLibrariesRecord(libraries: readonly LoadedLibrary[]): Buffer | undefined {
   const record = encodeLibraries(libraries);
   if (record.length > BYTES_MAX)
     throw new CommandError('ERR function libraries exceed the total size limit of 8 MiB');
-  txn.putInternal(RECORD, libraries.length === 0 ? undefined : record);
+  return libraries.length === 0 ? undefined : record;
 }
 
 export function encodeLibraries(libraries: readonly LoadedLibrary[]): Buffer {

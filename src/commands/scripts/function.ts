@@ -1,4 +1,4 @@
-/** Redis Functions: FCALL and FCALL_RO call a function, and FUNCTION manages a table's function libraries. */
+/** Redis Functions: FCALL and FCALL_RO call a function, and FUNCTION manages the function libraries. */
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
 import { isKeyword } from '../core/arguments.js';
@@ -18,10 +18,7 @@ import {
   compileLibrary,
   decodeLibraries,
   encodeLibraries,
-  findFunction,
   type LoadedLibrary,
-  loadLibraries,
-  storeLibraries,
 } from './function-libraries.js';
 import {
   checkFlushMode,
@@ -33,6 +30,7 @@ import {
 } from './script.js';
 import type { LibraryFunction, Script, ScriptEngine, ScriptEnvironment } from './script-engine.js';
 import { SCRIPT_FLAGS } from './script-engine.js';
+import { changeLibraries, loadLibraries, lookUpFunction } from './shared-libraries.js';
 
 const CALL_SPEC = {
   since: '7.0.0',
@@ -44,9 +42,9 @@ const CALL_SPEC = {
 } as const;
 
 export function loadedFunction(view: View, name: Buffer, engine: ScriptEngine): Script {
-  const found = findFunction(loadLibraries(view, engine), name.toString('latin1'));
+  const found = lookUpFunction(view, name.toString('latin1'), engine);
   if (found === undefined) throw new CommandError(FUNCTION_NOT_FOUND, 'noFunction');
-  return { code: found.library.code, functionName: found.name };
+  return found;
 }
 
 function callFunction(args: Args, environment: ScriptEnvironment, engine: ScriptEngine): Reply {
@@ -73,7 +71,7 @@ const fcallRo = {
 } as const satisfies ReadCommand;
 
 const COMMON = { group: 'scripting', since: '7.0.0' } as const;
-/** Libraries are changed in the table's first slot and then copied to the other slots. */
+/** These run as transactions. In a mixed cluster, they go to the table's first slot. */
 const FIRST_SLOT_ROUTING = {
   policy: { request: 'special', response: 'special' },
   scripts: { kind: 'libraries' },
@@ -114,13 +112,15 @@ const load = {
     const unknown = args.slice(2, -1).find((arg) => !isKeyword(arg, 'replace'));
     if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${quoteArg(unknown)}`);
   },
-  write(txn, args, _context, engine) {
+  write(txn, args, context, engine) {
     const added = compileLibrary(args[args.length - 1]!, engine);
-    const libraries = loadLibraries(txn, engine);
-    const others = libraries.filter(({ name }) => name !== added.name);
-    if (others.length < libraries.length && args.length === 3)
-      throw new CommandError(`ERR Library '${added.name}' already exists`);
-    storeLibraries(txn, addLibraries(others, [added]));
+    changeLibraries(txn, context, engine, (current) => {
+      const libraries = current();
+      const others = libraries.filter(({ name }) => name !== added.name);
+      if (others.length < libraries.length && args.length === 3)
+        throw new CommandError(`ERR Library '${added.name}' already exists`);
+      return { libraries: addLibraries(others, [added]), loaded: [added] };
+    });
     return bulk(added.name);
   },
 } as const satisfies WriteCommand;
@@ -132,11 +132,13 @@ const remove = {
   level: 2,
   complexity: 'O(1)',
   arity: 3,
-  write(txn, args, _context, engine) {
-    const libraries = loadLibraries(txn, engine);
-    const others = libraries.filter(({ name }) => name !== args[2]!.toString('latin1'));
-    if (others.length === libraries.length) throw new CommandError('ERR Library not found');
-    storeLibraries(txn, others);
+  write(txn, args, context, engine) {
+    changeLibraries(txn, context, engine, (current) => {
+      const libraries = current();
+      const others = libraries.filter(({ name }) => name !== args[2]!.toString('latin1'));
+      if (others.length === libraries.length) throw new CommandError('ERR Library not found');
+      return { libraries: others };
+    });
     return OK;
   },
 } as const satisfies WriteCommand;
@@ -152,8 +154,8 @@ const flush = {
     checkLength(args, 3);
     checkFlushMode(args, 'ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
   },
-  write(txn) {
-    storeLibraries(txn, []);
+  write(txn, _args, context, engine) {
+    changeLibraries(txn, context, engine, () => ({ libraries: [], flushes: true }));
     return OK;
   },
 } as const satisfies WriteCommand;
@@ -179,24 +181,21 @@ const restore = {
     checkLength(args, 4);
     parseRestorePolicy(args);
   },
-  write(txn, args, _context, engine) {
+  write(txn, args, context, engine) {
     const policy = parseRestorePolicy(args);
     const added = addLibraries(
       [],
       decodeLibraries(args[2]!).map((code) => compileLibrary(code, engine)),
     );
     const names = new Set(added.map(({ name }) => name));
-    const libraries = policy === 'flush' ? [] : loadLibraries(txn, engine);
-    const duplicate = libraries.find(({ name }) => names.has(name));
-    if (duplicate !== undefined && policy === 'append')
-      throw new CommandError(`ERR Library ${duplicate.name} already exists`);
-    storeLibraries(
-      txn,
-      addLibraries(
-        libraries.filter(({ name }) => !names.has(name)),
-        added,
-      ),
-    );
+    changeLibraries(txn, context, engine, (current) => {
+      const libraries = policy === 'flush' ? [] : current();
+      const duplicate = libraries.find(({ name }) => names.has(name));
+      if (duplicate !== undefined && policy === 'append')
+        throw new CommandError(`ERR Library ${duplicate.name} already exists`);
+      const others = libraries.filter(({ name }) => !names.has(name));
+      return { libraries: addLibraries(others, added), loaded: added, flushes: policy === 'flush' };
+    });
     return OK;
   },
 } as const satisfies WriteCommand;

@@ -4,7 +4,7 @@
  */
 import type { Reply } from '../../resp/reply.js';
 import type { Suspension } from '../../slot/model/state-machine.js';
-import type { ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
+import type { LibraryStateCell, ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
 import type { Args } from '../core/key-specs.js';
 
 export type { Suspension };
@@ -23,6 +23,8 @@ export type ScriptFlag = (typeof SCRIPT_FLAGS)[number];
 export interface Script {
   readonly code: Buffer;
   readonly functionName?: string;
+  /** Where the library's variables persist. They are reset when `loadId` changes, and for each call without this. */
+  readonly state?: { readonly cell: LibraryStateCell; readonly loadId: number | undefined };
 }
 
 /** Thrown when a script has ended because its `Suspension` rejected with `reason`. */

@@ -8,13 +8,14 @@ import type { NodeAdmin } from '../../commands/server/node-admin.js';
 import { isSecretKey, toKebabCase } from '../../runtime/config.js';
 import type { Env } from '../../runtime/env.js';
 import { ClientRegistry } from '../clients/client-registry.js';
+import type { Monitors } from '../clients/monitors.js';
 import { clusterNodeName } from '../clients/redis-cluster/cluster-view.js';
 import type { NodeServices } from '../clients/session-deps.js';
 import { nodeConfigSchema } from '../config/config.js';
 import { Saves } from '../disk/saves.js';
 import type { Node } from '../node.js';
 import { AclLog } from '../stats/acl-log.js';
-import { CommandCosts } from '../stats/command-costs.js';
+import { CommandCosts, type OnScriptCall } from '../stats/command-costs.js';
 import { type CallWatcher, CommandStats } from '../stats/command-stats.js';
 import { HotKeys } from '../stats/hot-keys.js';
 import { LatencySpikes } from '../stats/latency-spikes.js';
@@ -58,10 +59,11 @@ export function createNodeServices(
   };
   const slotCosts = new SlotCosts(settings);
   const hotKeys = new HotKeys(env, processStats, () => costs.watchersChanged());
-  const costs = new CommandCosts(env, [slotCosts, hotKeys], (spec, argv, databaseId) => {
-    if (clients.monitors.isOn) clients.monitors.calledByScript(spec, argv, databaseId);
-    return commandStats.startScriptCall(spec);
-  });
+  const costs = new CommandCosts(
+    env,
+    [slotCosts, hotKeys],
+    observeScriptCalls(commandStats, clients.monitors),
+  );
   clients.idleReaper.closeIdle();
   costs.watchersChanged();
   updateCallFilters();
@@ -149,4 +151,19 @@ const FIXED_REDIS_SETTINGS = [
 function formatValue(value: unknown): string {
   if (typeof value === 'boolean') return value ? 'yes' : 'no';
   return Array.isArray(value) ? value.join(',') : String(value);
+}
+
+/** Returns the callback with which `CommandCosts` reports the calls of scripts to INFO and MONITOR. */
+function observeScriptCalls(commandStats: CommandStats, monitors: Monitors): OnScriptCall {
+  return (spec, argv, databaseId) => {
+    const onReply = commandStats.startScriptCall(spec);
+    if (!monitors.isOn) return onReply;
+    return (reply) => {
+      const count = onReply(reply);
+      return () => {
+        count();
+        monitors.calledByScript(spec, argv, databaseId);
+      };
+    };
+  };
 }

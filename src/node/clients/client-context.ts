@@ -93,6 +93,11 @@ export class ClientContext implements ClientContextView {
     return this.currentTable === undefined ? [] : this.flushAllTablesFrom(this.currentTable);
   }
 
+  /** Whether the user is limited to certain tables. */
+  get hasTableList(): boolean {
+    return this.aclUserName !== undefined && this.users.all.get(this.aclUserName)?.tables !== undefined;
+  }
+
   flushAllTablesFrom(selected: TableInfo): readonly TableInfo[] {
     if (databaseNumber(selected) === undefined) return [selected];
     const { tables } = this.deps.topology().topology;

@@ -8,11 +8,12 @@
  * text to the slot and meanwhile loads it into all slots of the table. If neither the slot nor this node
  * knows a digest, the client gets NOSCRIPT and resends the text.
  *
- * Functions: the table's first slot is the source of truth for libraries. A change is copied to the other
- * slots before the client gets its reply. An interrupted change is completed by the next change, or by the
- * first call that does not find its function.
+ * Functions: a transaction changes the libraries of all slots (`commands/scripts/shared-libraries.ts`). In a mixed
+ * cluster, a change goes to the table's first slot instead, and is copied to the others before the client gets its
+ * reply. An interrupted change is completed by the next change, or by the first call that does not find its function.
  */
 
+import { PARTS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/core/command-spec.js';
 import { isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
@@ -63,6 +64,7 @@ export class ScriptManager {
   constructor(
     memory: MemoryTree,
     private readonly createQueue: () => SessionQueue,
+    private readonly featureLevel: () => number,
   ) {
     this.textAccount = memory.scriptTexts;
   }
@@ -111,7 +113,7 @@ export class ScriptManager {
         this.clearCache();
         break;
       case 'libraries':
-        if (isWrite(spec) && table.slots > 1)
+        if (isWrite(spec) && this.copiesLibraries(table))
           return dispatch(request, (reply) => void this.afterLibraryChange(table, reply).then(respond));
     }
     dispatch(request, respond);
@@ -123,7 +125,7 @@ export class ScriptManager {
     if (kind === 'call') this.markUnloadedIfMissing(argv, table, reply);
     if (kind === 'exists') return this.addCachedScripts(argv, reply);
     if (kind === 'flush') this.clearCache();
-    const isChange = kind === 'libraries' && isWrite(spec) && table.slots > 1;
+    const isChange = kind === 'libraries' && isWrite(spec) && this.copiesLibraries(table);
     return isChange ? this.afterLibraryChange(table, reply) : reply;
   }
 
@@ -140,12 +142,17 @@ export class ScriptManager {
   ): void {
     dispatch(request, (reply) => {
       if (by === 'digest') this.markUnloadedIfMissing(request.argv, table, reply);
-      if (by !== 'function' || table.slots === 1 || !isError(reply, 'noFunction')) return respond(reply);
+      if (by !== 'function' || !this.copiesLibraries(table) || !isError(reply, 'noFunction'))
+        return respond(reply);
       void this.syncLibraries(table, false).then((isDone) => {
         if (isDone) dispatch(request, respond);
         else respond(reply);
       });
     });
+  }
+
+  private copiesLibraries({ slots }: TableInfo): boolean {
+    return slots > 1 && this.featureLevel() < PARTS_LEVEL;
   }
 
   private async afterLibraryChange(table: TableInfo, reply: Reply): Promise<Reply> {

@@ -287,6 +287,10 @@ export class ClientSession implements Session, RequestHandler {
     return this.port !== 'plain';
   }
 
+  get hasTableList(): boolean {
+    return this.context.hasTableList;
+  }
+
   readonly inputEnded = (): void => this.blocked.inputEnded();
 
   get isInTransaction(): boolean {

@@ -81,8 +81,10 @@ export class SlotRequests {
     }
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) return respond(plan.redirect);
-    if (request.keys.length === 0 && spec.scripts?.kind !== 'call')
-      return this.runKeyless([table], request, respond);
+    const kind = spec.scripts?.kind;
+    const isUnit =
+      kind === 'call' || (kind === 'libraries' && this.deps.topology().featureLevel >= PARTS_LEVEL);
+    if (request.keys.length === 0 && !isUnit) return this.runKeyless([table], request, respond);
     if (plan.kind === 'crossSlot' && !this.maySpanSlots(table, spec)) return respond(CROSS_SLOT);
     const unit = new Unit([{ table, request }], (outcome) => respond(outcomeToReply(outcome)));
     if (plan.kind !== 'one' || spec.scripts !== undefined || spec.otherDatabase !== undefined)

@@ -6,7 +6,7 @@ import { PARTS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import { isWrite } from '../../commands/core/command-table.js';
 import { pause } from '../../runtime/env.js';
-import { ONE_SLOT } from '../../slot/model/call-flags.js';
+import { ONE_DATABASE, ONE_SLOT } from '../../slot/model/call-flags.js';
 import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import type { DistTxn, TableCommand } from './dist-txn.js';
 import { NO_LEADER, REROUTE_PAUSE_MS, type RouteOutcome } from './route.js';
@@ -43,7 +43,13 @@ export async function sendDistTxn(
   const kind = units.some((unit) => unit.kind === 'write') ? 'write' : 'read';
   // `unitSizes` also tells the anchor's node that it must track the keys.
   const isTracking = queue.onUntrackedReads !== undefined;
-  for (;;) {
+  const [first] = commands;
+  if (first?.request.keys.length === 0 && !knowsAnyLeader(queue.router, first.table)) {
+    const anchor = first.table.groups[0]!.groupId;
+    if (patience.waitsForLeader(anchor)) await waitForAnyLeader(queue.router, first.table);
+    if (!knowsAnyLeader(queue.router, first.table)) return { outcome: NO_LEADER, anchor, isPrefix: false };
+  }
+  for (let hasChangedAnchor = false; ;) {
     const { layout, featureLevel } = node.topology();
     const hasParts = featureLevel >= PARTS_LEVEL;
     if (!hasParts) queue.onUntrackedReads?.(commands.map(({ request }) => request));
@@ -61,6 +67,16 @@ export async function sendDistTxn(
     const result = { outcome, anchor, isPrefix: distTxn.unitSizes !== undefined };
     if (outcome.kind !== 'rejected') return result;
     const hasTables = commands.every(({ table }) => node.topology().tableById(table.tableId) !== undefined);
+    // The other slots may have leaders.
+    if (
+      outcome.reason === 'noLeader' &&
+      !hasChangedAnchor &&
+      hasTables &&
+      !mayNeedSlot(anchor, commands, distTxn, queue.router)
+    ) {
+      hasChangedAnchor = true;
+      if (chooseAnchor(queue.router, commands, distTxn) !== anchor) continue;
+    }
     const mayRetry =
       outcome.reason === 'moved'
         ? patience.waitsForLayout || node.topology().layout !== layout
@@ -68,6 +84,36 @@ export async function sendDistTxn(
     if (!mayRetry || !hasTables || env.monotonicMs() >= deadlineMs) return result;
     await pause(env, REROUTE_PAUSE_MS);
   }
+}
+
+/** Returns false if nothing that the transaction declares is in the slot. */
+function mayNeedSlot(
+  groupId: number,
+  commands: readonly UnitCommand[],
+  { watched }: DistTxn,
+  { node }: Router,
+): boolean {
+  const declaresSlot = ({ table, request: { spec, keys } }: UnitCommand): boolean =>
+    keys.length === 0
+      ? spec.scripts?.kind !== 'call'
+      : keys.some((key) => groupIdOfKey(node.topology().tableById(table.tableId)!, key) === groupId);
+  return commands.some(declaresSlot) || watched.some((item) => item.groupId === groupId);
+}
+
+/** Also returns true if there is no choice of slot, or the layout is outdated. */
+function knowsAnyLeader({ leaders, node }: Router, { tableId, groups }: TableInfo): boolean {
+  if (groups.length === 1 || groups.some(({ groupId }) => leaders.get(groupId) !== undefined)) return true;
+  return node.topology().tableById(tableId)?.groups.length !== groups.length;
+}
+
+/** A node without replicas of a table knows its leaders only if it asks for them. */
+async function waitForAnyLeader({ leaders, env, settings }: Router, { groups }: TableInfo): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const timer = env.after(Math.min(settings.noLeaderTimeoutMs, settings.requestTimeoutMs), resolve);
+  for (const { groupId } of groups) leaders.whenKnown(groupId, resolve);
+  await promise;
+  timer.cancel();
+  for (const { groupId } of groups) leaders.stopWaiting(groupId, resolve);
 }
 
 function toTableCommand(
@@ -81,8 +127,12 @@ function toTableCommand(
     tableId,
     argv,
     user: client.scriptUser(spec, table),
-    flags: client.isConfined && hasParts ? ONE_SLOT : undefined,
+    flags: hasParts ? flagsOf(client) : undefined,
   };
+}
+
+function flagsOf({ isConfined, hasTableList }: PipelineClient): number | undefined {
+  return (isConfined ? ONE_SLOT : 0) | (hasTableList ? ONE_DATABASE : 0) || undefined;
 }
 
 /**

@@ -27,6 +27,8 @@ export interface PipelineClient {
   readonly isConfined: boolean;
   /** Whether the client has sent READONLY, which lets a follower serve its reads. */
   readonly allowFollowerRead: boolean;
+  /** Whether the user may access only certain tables. */
+  readonly hasTableList?: boolean;
   readonly scriptUser: ScriptUserOf;
 }
 
@@ -89,6 +91,7 @@ function groupOfCommand(
   const mayLogScript =
     featureLevel < PARTS_LEVEL && (client.isConfined || (table.slots === 1 && table.starts === undefined));
   if (request.spec.scripts?.kind === 'call' && !mayLogScript) return undefined;
+  if (request.spec.scripts?.kind === 'libraries' && featureLevel >= PARTS_LEVEL) return undefined;
   if (table.slots === 1) return table.groups[0]!.groupId;
   const plan = planRequest(request, table);
   return plan.kind === 'one' ? table.groups[plan.slot]!.groupId : undefined;

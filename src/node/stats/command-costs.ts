@@ -5,7 +5,7 @@
  * Costs are counted on the leader that runs a command, regardless of which node the client sent it to. They
  * consist of the event loop time and of the request and reply sizes in RESP2. An attempt that is aborted in
  * order to load data also counts. A script counts as one command on its declared keys. The commands that it
- * calls are counted for INFO and reported to MONITOR, again on each rerun of the script.
+ * calls are counted for INFO and reported to MONITOR once its run is final (`node/txn/journal.ts`).
  *
  * While the node is busy, this file also samples which keys are accessed together, for load-based splitting
  * (node/stats/load-split-sampler.ts).
@@ -66,6 +66,12 @@ export interface RunCount {
   readonly sampler?: LoadSplitSampler;
 }
 
+export type OnScriptCall = (
+  spec: CommandSpec,
+  argv: Args,
+  databaseId: number,
+) => ReturnType<ScriptCallObserver['onCall']>;
+
 export class CommandCosts {
   /** True if `isWatched` or `isSampling` is set. Checked for every command. */
   private isOn = false;
@@ -80,11 +86,7 @@ export class CommandCosts {
   constructor(
     private readonly env: Pick<Env, 'jobs' | 'monotonicMs'>,
     private readonly watchers: readonly CostWatcher[],
-    private readonly onScriptCall: (
-      spec: CommandSpec,
-      argv: Args,
-      databaseId: number,
-    ) => ReturnType<ScriptCallObserver['onCall']>,
+    private readonly onScriptCall: OnScriptCall,
   ) {}
 
   /** Must be called when a watcher is turned on or off. */

@@ -173,11 +173,12 @@ export class CommandStats {
    * Starts timing a command that a script calls. Its error is counted only if the script returns it to the
    * client.
    */
-  startScriptCall(spec: CommandSpec): (reply: Reply) => void {
+  startScriptCall(spec: CommandSpec): (reply: Reply) => () => void {
     const startedAtMs = this.env.monotonicMs();
     return (reply) => {
       const micros = Math.round((this.env.monotonicMs() - startedAtMs) * 1000);
-      this.addToCounters(this.countersFor(spec), micros, reply);
+      const failure = reply.kind === 'error' ? reply : undefined;
+      return () => this.addToCounters(this.countersFor(spec), micros, failure);
     };
   }
 

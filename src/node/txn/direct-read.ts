@@ -51,18 +51,23 @@ export async function readDirectly(
       const loading =
         at % PRELOADED_UNITS === 0 && slots.preload(deps, txn.units.slice(at, at + PRELOADED_UNITS));
       if (loading) await loading;
+      const { position } = execution.journal;
       for (let loads = 0, fault = tryUnit(execution, unit, txn, replies); fault !== undefined; loads++) {
         if (fault instanceof Promise) await fault.then(() => Promise.reject(new Blocked()));
         else if (fault.needs[0]!.kind === 'log' || loads === LOADS_PER_UNIT_MAX) throw fault;
         else await execution.loadFor(fault);
         fault = tryUnit(execution, unit, txn, replies);
       }
-      if (budget.dropsLast(replies, unit.length)) break;
+      if (!budget.dropsLast(replies, unit.length)) continue;
+      execution.journal.rollBack(position);
+      break;
     }
     const confirmation = slots.confirm();
     if (confirmation !== undefined) await confirmation;
+    execution.journal.commit();
     return { kind: 'done', replies, slotCount: slots.count };
   } catch (error) {
+    execution.journal.rollBack();
     if (error instanceof Refused) return { kind: 'refused', reason: error.reason };
     if (error instanceof PageFault)
       return { kind: error.needs[0]!.kind === 'log' ? 'writes' : 'needsGrants' };

@@ -33,8 +33,18 @@ import type { TableCommand, Watched } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { BatchMemory } from './batch-memory.js';
 import { Interruptible } from './interruptible.js';
-import { AttemptLost, Blocked, type Participant, type Participants, Refused } from './participant.js';
-import { slotOfRange, TableFault, TableTxn } from './table-txn.js';
+import { AttemptJournal } from './journal.js';
+import {
+  AttemptLost,
+  Blocked,
+  NeedsDatabases,
+  type Participant,
+  type Participants,
+  Refused,
+} from './participant.js';
+import { DatabasesFault, type SurroundingsNode, TableSurroundings } from './surroundings.js';
+import { InternalFault, slotOfRange, TableFault, TableTxn } from './table-txn.js';
+import { tablesOfTxn } from './txn-id.js';
 
 export interface ExecutionDeps {
   readonly env: Env;
@@ -42,6 +52,8 @@ export interface ExecutionDeps {
   /** The state machine for commands that cannot be attributed to one local slot. */
   readonly stateMachine: StateMachine<Reply>;
   readonly keyspaceEventsEnabled: boolean;
+  /** Absent in a mixed cluster. */
+  readonly node?: SurroundingsNode | undefined;
   /** Returns a state without keys for the table (see `TableTxnDeps`). `slot` supplies the scripts and functions. */
   stateOf(table: TableInfo, slot: NodeSlot): SlotState;
 }
@@ -51,6 +63,8 @@ export interface UnitSource {
   /** The slot to which it was sent. */
   readonly anchor: NodeSlot;
   readonly session: string;
+  /** The tables that it uses, as in the id of an attempt (`node/txn/txn-id.ts`). */
+  readonly tables?: string;
   readonly trackingNodeId: number | undefined;
   /** The limit on the pages that one of its reads may load. */
   readonly readBytesMax: number;
@@ -62,6 +76,8 @@ export class Execution implements Suspension {
   readonly txns = new Map<number, TableTxn>();
   readonly script = new Interruptible(this);
   readonly memory: BatchMemory;
+  /** The caller must commit it or roll it back. */
+  readonly journal = new AttemptJournal();
   /** The command that is running. */
   command!: TableCommand;
   /** The number of changes and messages so far. A unit that leaves it unchanged can safely run again. */
@@ -237,6 +253,7 @@ export class Execution implements Suspension {
   }
 
   private keep(savepoint: Savepoint, txn: TableTxn, noticeCount: number): void {
+    txn.finishCommand();
     savepoint.release();
     const { notices } = txn;
     for (let at = noticeCount; at < notices.length; at++)
@@ -277,6 +294,12 @@ export class Execution implements Suspension {
   /** Makes the data of the current command's fault available. */
   async loadFor(fault: PageFault): Promise<void> {
     if (!this.isReadOnly) this.memory.check();
+    if (fault instanceof DatabasesFault) throw new NeedsDatabases();
+    if (fault instanceof InternalFault) {
+      await this.participants.require([fault.groupId]);
+      await this.participants.find(fault.groupId)?.loadInternal?.(fault.name);
+      return this.participants.check();
+    }
     const txn = this.txnFor(fault instanceof TableFault ? fault.tableId : this.command.tableId);
     const { table } = txn;
     const first = fault.needs[0]!;
@@ -325,7 +348,9 @@ export class Execution implements Suspension {
   private txnFor(tableId: number): TableTxn {
     const existing = this.txns.get(tableId);
     if (existing !== undefined) return existing;
-    const { topology, keyspaceEventsEnabled } = this.deps;
+    const { topology, keyspaceEventsEnabled, node } = this.deps;
+    const { journal } = this;
+    const txnForTable = (other: number): TableTxn => this.txnFor(other);
     const table = topology.tableById(tableId)!;
     const txn = new TableTxn({
       table,
@@ -335,8 +360,15 @@ export class Execution implements Suspension {
       state: this.deps.stateOf(table, this.source.anchor),
       keyspaceEventsEnabled,
       featureLevel: topology.featureLevel,
-      txnForTable: (other) => this.txnFor(other),
+      journal,
+      txnForTable,
     });
+    if (node !== undefined) {
+      const anchor = () => this.source.anchor.descriptor;
+      const mayUse = (other: number): boolean =>
+        this.isReadOnly || tablesOfTxn(this.source.tables ?? '').includes(other);
+      txn.surroundings = new TableSurroundings({ node, topology, journal, anchor, mayUse, txnForTable }, txn);
+    }
     this.txns.set(tableId, txn);
     return txn;
   }
@@ -344,6 +376,7 @@ export class Execution implements Suspension {
   /** The savepoint covers all tables, because one command may change two. */
   private savepoint(): Savepoint {
     const txns = [...this.txns.values()];
+    const { position } = this.journal;
     const savepoints = txns.map((txn) => txn.savepoint());
     return {
       release: () => {
@@ -352,6 +385,7 @@ export class Execution implements Suspension {
       rollBack: () => {
         for (const savepoint of savepoints) savepoint.rollBack();
         for (const txn of this.txns.values().drop(txns.length)) txn.reset();
+        this.journal.rollBack(position);
       },
     };
   }

@@ -12,6 +12,7 @@ import type { ScanIndexPage } from '../../slot/state/scan/scan-index.js';
 import { LoadProgress } from '../../slot/state/scan/scan-index-loader.js';
 import { ReadView } from '../../slot/state/view.js';
 import type { PageNumber, TreePage } from '../../slot/tree/tree.js';
+import { INTERNALS_LOCK } from '../../slot/txn/part.js';
 import type { NodeSlot } from '../node-slot.js';
 import {
   AttemptLost,
@@ -80,6 +81,17 @@ export class LocalParticipant implements Participant {
 
   names(range: ScanRange): ScanIndexPage {
     return this.view.storedNames(range);
+  }
+
+  internal(name: string): { readonly value: Buffer | undefined } | undefined {
+    const { locks, internal } = this.slot.state;
+    const isLocked = isFenced(this.view) || (!locks.isEmpty && locks.blocksRead(INTERNALS_LOCK));
+    return isLocked ? undefined : { value: internal.get(name) };
+  }
+
+  async loadInternal(name: string): Promise<void> {
+    if (isFenced(this.view)) throw new Refused(RESTORING);
+    if (this.internal(name) === undefined) throw new Blocked();
   }
 
   preload({ keys, heads }: DeclaredKeys): Promise<void> | undefined {

@@ -31,6 +31,10 @@ export interface Participant {
   prefetchPages(generation: Generation, pages: readonly PageNumber[]): void;
   isFullyCached(generation: Generation): boolean;
   names(range: ScanRange): ScanIndexPage;
+  /** Returns undefined unless the internal record is loaded and not locked. Two-phase commit has neither method. */
+  internal?(name: string): { readonly value: Buffer | undefined } | undefined;
+  /** Rejects with `Blocked` if the record is locked. */
+  loadInternal?(name: string): Promise<void>;
   /** Starts loading declared keys. Returns undefined if there is nothing to wait for. Locked keys are skipped. */
   preload(keys: DeclaredKeys): Promise<void> | undefined;
   /** Only the first need is certain. It rejects with `Blocked` if that one is locked, and the others are then skipped. */
@@ -108,6 +112,9 @@ export class Blocked extends Error {
 
 /** A script takes so long that the earlier units of its batch commit without it. It then starts over. */
 export class Postponed extends Blocked {}
+
+/** A transaction starts over in an attempt that may use all numbered databases. */
+export class NeedsDatabases extends Blocked {}
 
 /** One transaction fails without effect. */
 export class Refused extends Error {

@@ -20,8 +20,9 @@ export interface PendingTxn extends UnitSource {
   readonly watched: readonly Watched[];
   /** The term of the anchor. It is the only one in which the request may be logged. */
   readonly term: number;
-  /** The tables that it uses, as in the id of an attempt (`node/txn/txn-id.ts`). */
-  readonly tables: string;
+  tables: string;
+  /** Set once a command has needed the other numbered databases. */
+  usesAllDatabases?: boolean;
   /** The node that has forwarded it, if any. */
   readonly from: number | undefined;
   readonly writeId: WriteId | undefined;

@@ -18,6 +18,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
   stampMs = 0;
   keyCount: number | undefined;
   private readonly locked = new Set<string>();
+  private internals: Map<string, { readonly value: Buffer | undefined }> | undefined;
   /** The reply of a slot that serves no data, because it is being restored. */
   private rejection: Reply | undefined;
 
@@ -63,6 +64,18 @@ export class RemoteParticipant extends FetchedRows implements Participant {
     await this.fetchAll(needs.filter((need) => this.isMissing(need)));
     if (this.rejection !== undefined) throw new Refused(this.rejection);
     if (first?.kind === 'record' && this.locked.has(toKeyName(first.key))) throw new Blocked();
+  }
+
+  internal(name: string): { readonly value: Buffer | undefined } | undefined {
+    return this.internals?.get(name);
+  }
+
+  async loadInternal(name: string): Promise<void> {
+    if (this.rejection !== undefined) throw new Refused(this.rejection);
+    const reply = await this.read({ kind: 'fetchInternal', txnId: this.txnId, name });
+    if (reply.kind === 'integer') throw new Blocked();
+    this.internals ??= new Map();
+    this.internals.set(name, { value: reply.kind === 'null' ? undefined : bytesIn(reply) });
   }
 
   async isUntouched({ token, keys }: WatchedKeys): Promise<boolean> {

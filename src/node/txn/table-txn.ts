@@ -16,6 +16,7 @@ import { isBefore } from '../../slot/model/position.js';
 import type { Argv } from '../../slot/model/state-machine.js';
 import { groupIdAt, groupIdOfKey, intervalOf, slotAfter, slotOf } from '../../slot/model/table-layout.js';
 import {
+  ANY_KEY,
   type CopyIntoOptions,
   CrossSlotAccess,
   type KeyRecord,
@@ -26,13 +27,17 @@ import {
   type ScanPage,
   type ScanPosition,
   type ScanRange,
+  type Surroundings,
   WriteAttempted,
 } from '../../slot/model/txn.js';
 import type { Generation } from '../../slot/model/value-body.js';
+import { ExpiringHash } from '../../slot/state/expiry/expiring-hash.js';
 import {
   type CompactRecord,
   expiryOf,
   generationOf,
+  minDefined,
+  nextExpiryOf,
   shortStringOf,
 } from '../../slot/state/pool/cached-record.js';
 import type { PageId } from '../../slot/state/pool/page-pool.js';
@@ -40,6 +45,7 @@ import type { ScanIndexPage } from '../../slot/state/scan/scan-index.js';
 import { LoadProgress } from '../../slot/state/scan/scan-index-loader.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import { copyRecord } from '../../slot/state/values/copy-key.js';
+import { openToRead } from '../../slot/state/values/open-body.js';
 import type { PageWriter } from '../../slot/state/values/paged-collections.js';
 import { WriteTxn } from '../../slot/state/write-txn.js';
 import type { PageNumber, TreePage } from '../../slot/tree/tree.js';
@@ -52,6 +58,7 @@ import {
   pageBytes,
   recordBytes,
 } from './batch-memory.js';
+import type { AttemptJournal } from './journal.js';
 import type { Participant, Participants } from './participant.js';
 
 /** A generation is numbered by the entry that creates it, so a new one has this placeholder (`slot/state/write-set.ts`). */
@@ -62,6 +69,7 @@ const WHOLE_TABLE: ScanRange = { from: 0, count: 0 };
 const POSITIONS_PER_HASH = 2 ** 32;
 /** Beyond this, a key's rows are logged, so that overwriting a value many times takes bounded memory. */
 const KEY_EFFECT_BYTES_MAX = 32 << 20;
+const NO_TXNS: readonly TableTxn[] = [];
 const CLEAR_BATCH_KEYS = 1000;
 const NEEDS_UPGRADE = 'ERR the command cannot run in a cross-slot transaction until all nodes are upgraded';
 
@@ -75,6 +83,7 @@ export interface TableTxnDeps {
   readonly isReadOnly: boolean;
   readonly keyspaceEventsEnabled: boolean;
   readonly featureLevel: number;
+  readonly journal: AttemptJournal;
   /** Returns the storage transaction of the same attempt for another table. */
   txnForTable(tableId: number): TableTxn;
 }
@@ -86,6 +95,16 @@ export class TableFault extends PageFault {
     needs: readonly PageNeed[],
   ) {
     super(needs, true);
+  }
+}
+
+/** An internal record of this slot is not loaded, or is locked. */
+export class InternalFault extends PageFault {
+  constructor(
+    readonly groupId: number,
+    readonly name: string,
+  ) {
+    super([{ kind: 'range', scanRange: WHOLE_TABLE }], true);
   }
 }
 
@@ -103,6 +122,9 @@ export class TableTxn extends WriteTxn implements Buffering {
   /** The keys that something other than an effect has changed. It need not shrink in a rollback. */
   readonly needRows = new Set<string>();
   addedBytes = 0;
+  surroundings: Surroundings | undefined;
+  /** The other tables that the current script has flushed. Only its own table follows its savepoints. */
+  private flushed: readonly TableTxn[] | undefined;
   /** The size of each key's effects, counted only once the batch is large. */
   private readonly lateEffectBytes = new Map<string, number>();
   private hasWritten = false;
@@ -123,6 +145,10 @@ export class TableTxn extends WriteTxn implements Buffering {
 
   get table(): TableInfo {
     return this.deps.table;
+  }
+
+  get journal(): AttemptJournal {
+    return this.deps.journal;
   }
 
   get changedInternals(): readonly (readonly [string, Buffer | undefined])[] {
@@ -160,12 +186,31 @@ export class TableTxn extends WriteTxn implements Buffering {
     const isRepeated = key === this.lastRead?.key;
     const participant = isRepeated ? this.lastRead!.participant : this.startRead(key, name, isHeadEnough);
     const record = participant.record(key, name, isHeadEnough);
-    const expireAtMs = expiryOf(record);
-    // A client may already have seen the key as expired, so the transaction needs a later time.
-    if (expireAtMs !== undefined && expireAtMs > this.nowMs && expireAtMs <= participant.stampMs)
-      throw new PageFault([{ kind: 'clock', untilMs: expireAtMs }]);
+    if (participant.stampMs > this.nowMs) this.checkExpiry(record, participant.stampMs);
     if (!isRepeated) record === undefined ? this.misses++ : this.hits++;
     return record;
+  }
+
+  /** A client may already have seen the key, or one of its fields, as expired. The transaction then needs a later time. */
+  private checkExpiry(record: CompactRecord | undefined, stampMs: number): void {
+    if ((nextExpiryOf(record) ?? Number.POSITIVE_INFINITY) > stampMs || this.isExpired(expiryOf(record)))
+      return;
+    const isHash = typeof record === 'object' && record.kind === 'hash';
+    const expiring = isHash ? openToRead(record.body, false, this).expiring : undefined;
+    const untilMs = minDefined(
+      expiryOf(record),
+      expiring && new ExpiringHash(expiring, this.nowMs).nextExpiryMs,
+    );
+    if (untilMs !== undefined && untilMs <= stampMs) throw new PageFault([{ kind: 'clock', untilMs }]);
+  }
+
+  /** Reads an internal record that a transaction may be changing, by default in the first slot. */
+  internalInSlot(name: string, groupId = this.table.groups[0]!.groupId): Buffer | undefined {
+    if (this.internalWrites?.has(name)) return this.internalWrites.get(name);
+    const found = this.deps.participants.find(groupId)?.internal?.(name);
+    if (found === undefined) throw new InternalFault(groupId, name);
+    if (!this.deps.isReadOnly) this.reads.getOrInsertComputed(groupId, () => new Set());
+    return found.value;
   }
 
   private startRead(key: Buffer, name: string, headOnly: boolean): Participant {
@@ -341,6 +386,13 @@ export class TableTxn extends WriteTxn implements Buffering {
     if (expireAtMs > this.lastRead!.participant.stampMs) throw new WriteAttempted();
   }
 
+  /** Unless the slot's log has passed the expiry, the transaction logs a part there, whose stamp does. */
+  override onExpiredFields(expiredAtMs: number): void {
+    if (expiredAtMs <= (this.lastRead?.participant.stampMs ?? 0)) return;
+    if (this.deps.isReadOnly) throw new WriteAttempted();
+    this.hasWritten ||= this.deps.participants.logsEffects;
+  }
+
   override publish(notice: Notice): void {
     if (this.deps.isReadOnly) throw new WriteAttempted();
     this.addedBytes += noticeBytes(notice);
@@ -387,7 +439,25 @@ export class TableTxn extends WriteTxn implements Buffering {
   override clear(): void {
     this.storedKeyCount();
     this.hasWritten = true;
-    if (!this.deps.participants.logsEffects) return this.deleteAll();
+    if (this.deps.participants.logsEffects) this.clearBuffer();
+    else this.deleteAll();
+  }
+
+  clearAfterCommand(others: readonly TableTxn[]): void {
+    for (const other of others) other.withTableFaults(() => other.storedKeyCount());
+    this.flushed = others;
+  }
+
+  /** Must be called after each command that is kept. */
+  finishCommand(): void {
+    for (const other of this.flushed ?? NO_TXNS) {
+      other.clearBuffer();
+      if (this.deps.keyspaceEventsEnabled) other.publish(ANY_KEY);
+    }
+    this.flushed = undefined;
+  }
+
+  private clearBuffer(): void {
     super.clear();
     // WATCH must notice a key that existed only in between.
     for (const name of this.discarded!) this.write(name, undefined);
@@ -410,7 +480,8 @@ export class TableTxn extends WriteTxn implements Buffering {
 
   override savepoint(): Savepoint {
     const savepoint = super.savepoint();
-    const { effects } = this;
+    const { effects, flushed } = this;
+    const { position } = this.journal;
     const count = effects.length;
     return {
       release: savepoint.release,
@@ -418,12 +489,15 @@ export class TableTxn extends WriteTxn implements Buffering {
         savepoint.rollBack();
         effects.length = count;
         this.effects = effects;
+        this.flushed = flushed;
+        this.journal.rollBack(position);
       },
     };
   }
 
   override reset(): void {
     super.reset();
+    this.flushed = undefined;
     this.effects = [];
   }
 

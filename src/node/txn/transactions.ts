@@ -19,6 +19,7 @@ import { ScanCursors } from '../../slot/state/scan/cursors.js';
 import { SlotState } from '../../slot/state/slot-state.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { PubSub } from '../pubsub/pubsub.js';
+import { toTopic } from '../pubsub/topic.js';
 import type { DistTxnDriver } from '../replicas/deps.js';
 import type { Replicas } from '../replicas/replicas.js';
 import { type DistTxn, unitsOf } from '../routing/dist-txn.js';
@@ -29,6 +30,7 @@ import type { TopologyView } from '../topology/topology-view.js';
 import { readDirectly } from './direct-read.js';
 import type { ExecutionDeps } from './execution.js';
 import { GrantedSlots } from './granted-slots.js';
+import { LibraryStates } from './library-states.js';
 import type { LongScripts } from './long-scripts.js';
 import { PartRecovery, SWEEP_INTERVAL_MS } from './part-recovery.js';
 import type { Participants } from './participant.js';
@@ -58,7 +60,7 @@ export interface TransactionsDeps {
     readonly longScripts: LongScripts;
     readonly accessHistories: { of(tableId: number): SlotState['accesses'] };
     readonly sizeLimits: { isFull(tableId: number): boolean };
-    readonly pubsub: Pick<PubSub, 'needsKeyEvents' | 'publishNotices'>;
+    readonly pubsub: Pick<PubSub, 'needsKeyEvents' | 'publishNotices' | 'countReceivers'>;
     readonly view: { readonly costs: Pick<CommandCosts, 'instrument'> };
     topology(): TopologyView;
     publishedTopology(): TopologyView;
@@ -72,6 +74,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
   readonly fetchBytesMax: number;
   readonly proposalBytesMax: number;
   readonly fatal: (reason: unknown) => void;
+  readonly libraryStates = new LibraryStates();
   private readonly queues = new Map<number, TxnQueue>();
   private readonly availability: SlotAvailability;
   private readonly recovery: PartRecovery;
@@ -235,6 +238,10 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     this.deps.node.pubsub.publishNotices(notices, groupId);
   }
 
+  countReceivers(channel: Buffer, isSharded: boolean): number {
+    return this.deps.node.pubsub.countReceivers(toTopic(isSharded ? 'shard' : 'channel', channel));
+  }
+
   executionDeps(): ExecutionDeps {
     const { env, node, stateMachine } = this.deps;
     this.instrumented ??= node.view.costs.instrument(stateMachine);
@@ -244,6 +251,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
       topology: node.topology(),
       stateMachine: this.instrumented,
       keyspaceEventsEnabled,
+      node: node.topology().featureLevel >= PARTS_LEVEL ? this : undefined,
       stateOf: this.stateOf,
     };
   }

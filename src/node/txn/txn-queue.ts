@@ -20,12 +20,14 @@ import { buildChanges } from './build-parts.js';
 import { commitReplies } from './commit-replies.js';
 import { Execution, type ExecutionDeps } from './execution.js';
 import { NO_KEYS } from './granted-slots.js';
+import type { AttemptJournal } from './journal.js';
 import type { LongScripts } from './long-scripts.js';
 import {
   AttemptLost,
   Blocked,
   type CommitOutcome,
   type DeclaredKeys,
+  NeedsDatabases,
   type Participants,
   Postponed,
   Refused,
@@ -38,6 +40,8 @@ import {
   type PendingTxn,
   ReplyBudget,
 } from './pending-txn.js';
+import { numberedDatabases } from './surroundings.js';
+import { formatTables, tablesOfTxn } from './txn-id.js';
 import type { TxnNode } from './txn-node.js';
 
 export interface TxnQueueDeps extends TxnNode {
@@ -129,6 +133,7 @@ export class TxnQueue {
     if (batch.txns.length === 0) return;
     const slots = this.deps.begin(deps.topology, batch.txns, startedAtMs);
     let results: Result[] = [];
+    let journal: AttemptJournal | undefined;
     try {
       if (contested !== undefined && deps.topology.locate(contested))
         await slots.join(new Map([[contested, NO_KEYS]]));
@@ -142,6 +147,7 @@ export class TxnQueue {
         Math.max(batch.txns[0]!.anchor.clock.nowMs(), slots.stampMs),
         false,
       );
+      ({ journal } = execution);
       await this.execute(batch, execution, slots, results).finally(() => {
         execution.memory.release();
         this.busyReason = undefined;
@@ -150,10 +156,12 @@ export class TxnQueue {
       if (results.some(({ hasWritten }) => hasWritten)) this.commit(results, execution, slots);
       else {
         await slots.confirm();
+        journal.commit();
         for (const { txn, replies } of results) txn.complete({ kind: 'done', replies });
       }
-      results = [];
+      [results, journal] = [[], undefined];
     } finally {
+      journal?.rollBack();
       slots.release();
       this.retry(results.map(({ txn }) => txn).concat(batch.txns));
     }
@@ -176,6 +184,10 @@ export class TxnQueue {
       batch.add(txn);
       for (const unit of txn.units)
         batch.countsKeys = collectKeys(wanted, unit, topology, stateMachine) || batch.countsKeys;
+      for (const { groups } of txn.usesAllDatabases ? numberedDatabases(topology) : []) {
+        for (const { groupId } of groups) wanted.getOrInsertComputed(groupId, noKeys);
+        batch.countsKeys = true;
+      }
       wanted.getOrInsertComputed(txn.anchor.descriptor.groupId, noKeys);
       for (const { groupId } of txn.watched)
         if (topology.locate(groupId)) wanted.getOrInsertComputed(groupId, noKeys);
@@ -211,6 +223,7 @@ export class TxnQueue {
             break;
           if (isLoopBudgetSpent(env) && results.length + result.replies.length > 0) await execution.yield();
           const isFirst = results.length + result.replies.length === 0;
+          const { position } = execution.journal;
           const hasWritten = execution.run(unit, txn, result.replies);
           if (
             hasWritten instanceof Promise
@@ -218,7 +231,10 @@ export class TxnQueue {
               : hasWritten
           )
             result.hasWritten = true;
-          else if (budget.dropsLast(result.replies, unit.length)) break;
+          else if (budget.dropsLast(result.replies, unit.length)) {
+            execution.journal.rollBack(position);
+            break;
+          }
         }
       } catch (error) {
         if (!(error instanceof Blocked || error instanceof Refused)) throw error;
@@ -244,6 +260,12 @@ export class TxnQueue {
   }
 
   private onFailure(txn: PendingTxn, failure: Blocked | Refused, isShared: boolean): void {
+    if (failure instanceof NeedsDatabases) {
+      const databaseIds = numberedDatabases(this.deps.topology()).map(({ tableId }) => tableId);
+      txn.tables = formatTables(new Set([...databaseIds, ...tablesOfTxn(txn.tables)]));
+      txn.usesAllDatabases = true;
+      return this.retry([txn]);
+    }
     // The others may have used up what the batch can fetch.
     if (isShared && failure instanceof Refused && failure.reason === 'replyTooLarge') {
       txn.runsAlone = true;
@@ -264,7 +286,10 @@ export class TxnQueue {
     );
     const options = { timeMs: execution.nowMs, logsEffects: slots.logsEffects, bytesMax: proposalBytesMax };
     const changes = buildChanges(txns, writers.keys(), options);
-    if (changes === undefined) return this.onOutcome(results, { kind: 'aborted', reason: 'tooLarge' });
+    if (changes === undefined) {
+      execution.journal.rollBack();
+      return this.onOutcome(results, { kind: 'aborted', reason: 'tooLarge' });
+    }
     // Messages in the log survive a failover. Those of several slots would lose their order there.
     const logsNotices = changes.size === 1 && slots.logsEffects;
     const parts = Array.from(changes, ([groupId, ofSlot]) => ({
@@ -273,6 +298,8 @@ export class TxnQueue {
       receipts: commitReplies(writers.get(groupId) ?? [], proposalBytesMax),
     }));
     const onOutcome = (outcome: CommitOutcome): void => {
+      if (outcome.kind === 'aborted') execution.journal.rollBack();
+      else execution.journal.commit();
       this.onOutcome(results, outcome, slots.logsEffects ? [...changes.keys()] : undefined);
       if (outcome.kind !== 'committed') return;
       if (parts.length > 1) this.deps.replicas.stats.crossSlotTxns += results.length;

@@ -81,6 +81,7 @@ export interface LuaExports {
   lua_rawgeti(state: LuaState, index: number, at: number): void;
   lua_rawset(state: LuaState, index: number): void;
   lua_rawseti(state: LuaState, index: number, at: number): void;
+  lua_getupvalue(state: LuaState, index: number, at: number): Pointer;
   lua_next(state: LuaState, index: number): number;
   lua_getmetatable(state: LuaState, index: number): number;
   lua_setmetatable(state: LuaState, index: number): number;

@@ -10,6 +10,8 @@ export const TABLE_FULL = 2;
 const DISK_NEARLY_FULL = 4;
 /** A script may access only the slot of its first key, as on the cluster port. */
 export const ONE_SLOT = 8;
+/** The user has a list of tables, so the command must not change other databases. */
+export const ONE_DATABASE = 16;
 
 export type SpaceShortage = 'tableFull' | 'diskFull';
 

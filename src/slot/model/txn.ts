@@ -135,6 +135,9 @@ export interface KeyAccess {
 }
 
 export interface View {
+  /** Only a transaction has these two, and the second only once all nodes are upgraded. */
+  readonly journal?: Journal;
+  readonly surroundings?: Surroundings | undefined;
   /** The feature level of the log entry that is being applied, or that of this build outside of an entry. */
   readonly featureLevel: number;
   /** Returns the key's record, or undefined if the key does not exist or has expired. */
@@ -469,6 +472,40 @@ export type PageNeed =
   | { readonly kind: 'task'; readonly task: (reader: never) => Promise<unknown> }
   /** The command would write, so it must go through the log. */
   | { readonly kind: 'log' };
+
+/** Ties actions that are not changes to data to the fate of the current attempt. `bytes` is the memory that one retains. */
+export interface Journal {
+  /** Calls `report` once the attempt will not be repeated, unless it is rolled back past this point. */
+  whenFinal(report: () => void, bytes: number): void;
+  onRollback(undo: () => void, bytes: number): void;
+}
+
+/** What a command can reach beyond its table's keys, because it runs once, on one node (`node/txn/surroundings.ts`). */
+export interface Surroundings {
+  readonly tableId: number;
+  readonly isNumbered: boolean;
+  /** All numbered databases in order, or only the command's table if that is a named one. */
+  readonly databaseIds: readonly number[];
+  /** Returns false if this node has yet to learn of the table. */
+  knowsTable(tableId: number): boolean;
+  /** Returns an internal record of the command's table from whichever slot is at hand. */
+  ownRecord(name: string): Buffer | undefined;
+  /** Returns an internal record from the first slot of one of `databaseIds`. */
+  record(tableId: number, name: string): Buffer | undefined;
+  /** Writes it to all slots of that table. */
+  putRecord(tableId: number, name: string, value: Buffer | undefined): void;
+  /** Empties the other databases at the end of the command. */
+  clearOtherDatabases(): void;
+  countReceivers(channel: Buffer, isSharded: boolean): number;
+  /** Returns the place in which this node keeps the variables of a function library. */
+  libraryState(name: string): LibraryStateCell;
+}
+
+export interface LibraryStateCell {
+  get(): { readonly bytes: number } | undefined;
+  /** A rollback undoes this. */
+  set(state: { readonly bytes: number } | undefined): void;
+}
 
 export type CursorNames = Pick<View, 'cursorForName' | 'nameForCursor'>;
 

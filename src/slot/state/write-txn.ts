@@ -483,7 +483,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
    * Does nothing. Later entries remove expired fields (`slot/apply/entry-execution.ts`), and every access
    * skips them until then.
    */
-  override onExpiredFields(): void {}
+  override onExpiredFields(_expiredAtMs: number): void {}
 
   removeExpiredFields(key: Buffer, limit: number): number {
     return removeExpiredFields(this, key, limit);

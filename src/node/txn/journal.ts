@@ -1,0 +1,52 @@
+/**
+ * What an attempt does outside of its tables' data, such as reporting a script's calls to MONITOR. An attempt, or a part
+ * of it, may be rolled back and run again, and only the last run must count.
+ */
+import type { Journal } from '../../slot/model/txn.js';
+
+/** Beyond this, the entries so far are treated as final, so that a long script takes bounded memory. */
+const BYTES_MAX = 16 << 20;
+const ENTRY_BYTES = 128;
+
+export class AttemptJournal implements Journal {
+  /** It has a gap at each position that is in `undos`. */
+  private reports: ((() => void) | undefined)[] = [];
+  private readonly undos = new Map<number, () => void>();
+  private settled = 0;
+  private bytes = 0;
+
+  /** A position to roll back to. */
+  get position(): number {
+    return this.settled + this.reports.length;
+  }
+
+  whenFinal(report: () => void, bytes: number): void {
+    this.reports.push(report);
+    this.bytes += ENTRY_BYTES + bytes;
+    if (this.bytes > BYTES_MAX) this.commit();
+  }
+
+  onRollback(undo: () => void, bytes: number): void {
+    this.undos.set(this.position, undo);
+    this.reports.push(undefined);
+    this.bytes += ENTRY_BYTES + bytes;
+    if (this.bytes > BYTES_MAX) this.commit();
+  }
+
+  commit(): void {
+    const { reports } = this;
+    this.settled += reports.length;
+    this.reports = [];
+    this.undos.clear();
+    this.bytes = 0;
+    for (const report of reports) report?.();
+  }
+
+  rollBack(position = 0): void {
+    while (this.position > position && this.reports.length > 0) {
+      if (this.reports.pop() !== undefined) continue;
+      this.undos.get(this.position)!();
+      this.undos.delete(this.position);
+    }
+  }
+}
