@@ -10,7 +10,7 @@ import { checkValueLength, stringRecordBytes } from './value.js';
 
 const mget = {
   name: 'mget',
-  summary: 'Returns the string values of one or more keys. Atomic for keys in the same slot.',
+  summary: 'Atomically returns the string values of one or more keys.',
   since: '1.0.0',
   level: 1,
   group: 'string',
@@ -38,7 +38,7 @@ function stringReply(view: View, key: Buffer): Reply {
 
 const mset = {
   name: 'mset',
-  summary: 'Creates or modifies the string values of one or more keys. Atomic for keys in the same slot.',
+  summary: 'Atomically creates or modifies the string values of one or more keys.',
   since: '1.0.1',
   level: 1,
   group: 'string',
