@@ -15,7 +15,7 @@ import {
 } from '../../slot/model/internal-commands.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import type { Argv } from '../../slot/model/state-machine.js';
-import type { GrantedSlot, ScanRange, Txn, View } from '../../slot/model/txn.js';
+import { type GrantedSlot, PageFault, type ScanRange, type Txn, type View } from '../../slot/model/txn.js';
 import {
   COMMITTED_PREFIX,
   decodeChanges,
@@ -106,13 +106,18 @@ export function partStateOf(view: View, txnId: string): Reply {
 function applyChanges(txn: Txn, bytes: Buffer, run: RunEffect): void {
   const { timeMs, clears, writeSet, effects, internals, notices } = decodeChanges(bytes);
   if (clears) txn.clear();
-  // A fault repeats the whole part, so all records are requested first.
-  txn.prefetch(keysOfWriteSet(writeSet), true);
-  txn.prefetch(effects.map(({ key }) => key));
-  txn.replayAt!(timeMs, () => {
-    txn.applyWriteSet(writeSet);
-    for (const { commands } of effects) for (const argv of commands) run(txn, argv, timeMs);
-  });
+  try {
+    txn.replayAt!(timeMs, () => {
+      txn.applyWriteSet(writeSet);
+      for (const { commands } of effects) for (const argv of commands) run(txn, argv, timeMs);
+    });
+  } catch (error) {
+    if (!(error instanceof PageFault)) throw error;
+    // A fault repeats the whole part, so all missing records are requested at once.
+    txn.prefetch(keysOfWriteSet(writeSet), true);
+    txn.prefetch(effects.map(({ key }) => key));
+    throw error;
+  }
   for (const [name, value] of internals) txn.putInternal(name, value);
   for (const notice of notices) txn.publish(notice);
 }

@@ -11,7 +11,7 @@
  */
 
 import { estimateReplyBytes } from '../../resp/encoder.js';
-import type { Reply } from '../../resp/reply.js';
+import { OK, type Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { EntryExecution } from '../../slot/apply/entry-execution.js';
 import { type TermHistory, type TermProgress, UNKNOWN_PROGRESS } from '../../slot/apply/term-history.js';
@@ -19,6 +19,7 @@ import { isOnlyPart, type ResolveCommand } from '../../slot/model/internal-comma
 import type { WriteId } from '../../slot/model/receipts.js';
 import type { RejectionReason } from '../../slot/requests/request.js';
 import type { SlotOutcomes } from '../../slot/slot-deps.js';
+import { compareRanges } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { OutcomeQuery, WriteVerdict } from '../routing/outcome-query.js';
 import { encodePeerReply } from '../routing/peer-reply.js';
@@ -44,6 +45,7 @@ interface AppliedWrite {
 /** Each start of a peer is a new origin. Beyond this many, all are forgotten. */
 const ORIGINS_MAX = 16_384;
 const CLOSED_REPLICAS_MAX = 1024;
+const OK_BYTES = Buffer.from(encodePeerReply(OK));
 
 export class WriteOutcomes implements SlotOutcomes<Reply> {
   readonly vetting: ReadVetting;
@@ -197,5 +199,6 @@ function isFenced(slot: NodeSlot | undefined, { origin, term, fence }: OutcomeQu
 
 /** Copies the bytes, so that a retained reply does not keep its whole entry in memory. */
 function toRawReply(bytes: Buffer): Reply {
-  return { kind: 'raw', bytes: Buffer.from(bytes) };
+  const isOk = compareRanges(bytes, 0, bytes.length, OK_BYTES, 0, OK_BYTES.length) === 0;
+  return isOk ? OK : { kind: 'raw', bytes: Buffer.from(bytes) };
 }

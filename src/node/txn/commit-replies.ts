@@ -20,11 +20,13 @@ export function commitReplies(
   proposalBytesMax: number,
 ): readonly PrecomputedReplies[] {
   let bytesLeft = Math.min(BYTES_MAX, proposalBytesMax * ENTRY_SHARE_MAX);
-  return results.flatMap(({ txn: { writeId: id }, replies }) => {
-    if (id === undefined) return [];
+  const all: PrecomputedReplies[] = [];
+  for (const { txn, replies } of results) {
+    if (txn.writeId === undefined) continue;
     const bytes = sumOf(replies, estimateReplyBytes);
-    if (bytes > bytesLeft) return { id, replies: [] };
-    bytesLeft -= bytes;
-    return { id, replies: replies.map(encodePeerReply) };
-  });
+    const fits = bytes <= bytesLeft;
+    if (fits) bytesLeft -= bytes;
+    all.push({ id: txn.writeId, replies: fits ? replies.map(encodePeerReply) : [] });
+  }
+  return all;
 }

@@ -17,6 +17,7 @@ import {
   type PartMembers,
   UNRESOLVED_PREFIX,
 } from '../../slot/txn/part.js';
+import { toLatin1 } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
@@ -114,18 +115,15 @@ export class PartRecovery {
     listUnresolved: (groupId: number) => Promise<ReadonlySet<string> | undefined>,
   ): Promise<void> {
     const { internal } = slot.state;
-    const groupsOf = (txnId: string): readonly number[] => {
-      const members = decodePartRecord(internal.get(COMMITTED_PREFIX + txnId)!);
-      return members.groupIds.filter((groupId) => this.fateOfGroup(groupId, members) === undefined);
+    // Consecutive transactions often have the same members.
+    const byMembers = Map.groupBy(txnIds, (txnId) => toLatin1(internal.get(COMMITTED_PREFIX + txnId)!));
+    const findFinished = async (ofMembers: readonly string[]): Promise<readonly string[]> => {
+      const members = decodePartRecord(internal.get(COMMITTED_PREFIX + ofMembers[0]!)!);
+      const groupIds = members.groupIds.filter((groupId) => this.fateOfGroup(groupId, members) === undefined);
+      const lists = await Promise.all(groupIds.map(listUnresolved));
+      return ofMembers.filter((txnId) => lists.every((list) => list?.has(txnId) === false));
     };
-    const groups = txnIds.map(groupsOf);
-    const lists = new Map<number, ReadonlySet<string> | undefined>();
-    await Promise.all(
-      [...new Set(groups.flat())].map(async (groupId) => lists.set(groupId, await listUnresolved(groupId))),
-    );
-    const finished = txnIds.filter((txnId, at) =>
-      groups[at]!.every((groupId) => lists.get(groupId)?.has(txnId) === false),
-    );
+    const finished = (await Promise.all(byMembers.values().map(findFinished))).flat();
     if (finished.length > 0)
       await this.send(slot.descriptor.groupId, 'write', { kind: 'forgetParts', txnIds: finished });
   }

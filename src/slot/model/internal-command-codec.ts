@@ -56,7 +56,7 @@
  */
 
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
-import { ByteReader, ByteWriter, FormatError, toLatin1 } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, FormatError, fromLatin1, toLatin1, toLatin1From } from '../../util/bytes.js';
 import {
   type AdminCommand,
   type GrantControlCommand,
@@ -76,7 +76,7 @@ import type { ScanPosition } from './txn.js';
 
 /** The first byte of an internal command's encoded name. */
 const INTERNAL_PREFIX = 0;
-const [PART, RESOLVE] = [encodeName('part'), encodeName('resolve')];
+const encodedNames = new Map<string, Buffer>();
 const [ZERO, ONE] = [Buffer.alloc(1, '0'), Buffer.alloc(1, '1')];
 
 export function isInternalCommand(argv: Argv): boolean {
@@ -86,43 +86,48 @@ export function isInternalCommand(argv: Argv): boolean {
 export function encodeInternalCommand(command: InternalCommand): Argv {
   switch (command.kind) {
     case 'part': {
-      const argv = [PART, latin1(command.txnId), encodeIds(command.groupIds), command.changes];
+      const argv = [
+        encodeName('part'),
+        fromLatin1(command.txnId),
+        encodeIds(command.groupIds),
+        command.changes,
+      ];
       return command.tableIds === undefined ? argv : [...argv, encodeIds(command.tableIds)];
     }
     case 'resolve':
-      return [RESOLVE, latin1(command.txnId), command.commits ? ONE : ZERO];
+      return [encodeName('resolve'), fromLatin1(command.txnId), command.commits ? ONE : ZERO];
     case 'inquire':
     case 'release':
-      return [encodeName(command.kind), latin1(command.txnId)];
+      return [encodeName(command.kind), fromLatin1(command.txnId)];
     case 'forgetParts':
-      return [encodeName('done'), ...command.txnIds.map(latin1)];
+      return [encodeName('done'), ...command.txnIds.map(fromLatin1)];
     case 'listParts':
       return [encodeName('parts')];
     case 'grant': {
       const { txnId, startedAtMs, isAlone, countsKeys, heads, keys } = command;
       const args = [txnId, String(startedAtMs), String(Number(isAlone) + 2 * Number(countsKeys))];
-      return [encodeName('grant'), ...args.map(latin1), encodeList(heads), encodeList(keys)];
+      return [encodeName('grant'), ...args.map(fromLatin1), encodeList(heads), encodeList(keys)];
     }
     case 'fetch':
       return [
         encodeName('fetch'),
-        latin1(command.txnId),
+        fromLatin1(command.txnId),
         ...[command.heads, command.keys, command.pages].map(encodeList),
       ];
     case 'fetchInternal':
-      return [encodeName('internal'), latin1(command.txnId), latin1(command.name)];
+      return [encodeName('internal'), fromLatin1(command.txnId), fromLatin1(command.name)];
     case 'fetchNames': {
       const { from, to, count, isBackwards } = command.range;
       const args = [command.txnId, formatScanPosition(from), String(isBackwards ? -count : count)];
       return [
         encodeName('list'),
-        ...(to === undefined ? args : [...args, formatScanPosition(to)]).map(latin1),
+        ...(to === undefined ? args : [...args, formatScanPosition(to)]).map(fromLatin1),
       ];
     }
     case 'checkWatch':
-      return [encodeName('watched'), latin1(command.txnId), latin1(command.token), ...command.keys];
+      return [encodeName('watched'), fromLatin1(command.txnId), fromLatin1(command.token), ...command.keys];
     case 'track':
-      return [encodeName('track'), latin1(String(command.nodeId)), ...command.keys];
+      return [encodeName('track'), fromLatin1(String(command.nodeId)), ...command.keys];
     default:
       return encodeOtherCommand(command);
   }
@@ -133,49 +138,49 @@ function encodeOtherCommand(
 ): Argv {
   switch (command.kind) {
     case 'lock': {
-      const args = [command.txnId, encodeLockOptions(command)].map(latin1);
+      const args = [command.txnId, encodeLockOptions(command)].map(fromLatin1);
       return [encodeName('lock'), ...args, ...keysOfInternalCommand(command)];
     }
     case 'readRows':
-      return [encodeName('rows'), latin1(command.txnId ?? ''), ...command.rows];
+      return [encodeName('rows'), fromLatin1(command.txnId ?? ''), ...command.rows];
     case 'confirm':
-      return [encodeName('rows'), latin1(command.txnId ?? '')];
+      return [encodeName('rows'), fromLatin1(command.txnId ?? '')];
     case 'readKeys':
       return [encodeName('see'), ...command.keys];
     case 'compareKeys':
       return [
         encodeName('seen'),
         encodeList(command.rows),
-        ...command.readSets.flatMap(({ readVersion, keys }) => [latin1(readVersion), encodeList(keys)]),
+        ...command.readSets.flatMap(({ readVersion, keys }) => [fromLatin1(readVersion), encodeList(keys)]),
       ];
     case 'listKeys': {
       const from = formatScanPosition(command.from);
       const args = [command.txnId ?? '', from, String(command.count), String(command.holdWritesMs)];
-      return [encodeName('names'), ...args.map(latin1)];
+      return [encodeName('names'), ...args.map(fromLatin1)];
     }
     case 'compareSlot':
-      return [encodeName('quiet'), latin1(command.txnId ?? ''), latin1(command.readVersion)];
+      return [encodeName('quiet'), fromLatin1(command.txnId ?? ''), fromLatin1(command.readVersion)];
     case 'commit': {
       const participants = encodeParticipantWriteSets(command.participants);
-      return [encodeName('commit'), latin1(command.txnId), command.writeSet, ...participants];
+      return [encodeName('commit'), fromLatin1(command.txnId), command.writeSet, ...participants];
     }
     case 'finish':
-      return [encodeName('finish'), latin1(command.txnId), command.writeSet];
+      return [encodeName('finish'), fromLatin1(command.txnId), command.writeSet];
     case 'forget':
-      return [encodeName('forget'), latin1(command.txnId)];
+      return [encodeName('forget'), fromLatin1(command.txnId)];
     case 'isOpen':
-      return [encodeName('fate'), latin1(command.txnId)];
+      return [encodeName('fate'), fromLatin1(command.txnId)];
     case 'copyPages':
       return [encodeName('home'), ...command.keys];
     case 'evict':
       if (command.indexId !== undefined)
-        return [encodeName('unindex'), latin1(String(command.indexId)), ...command.keys];
-      return [encodeName('evict'), latin1(command.onlyVolatile ? '1' : '0'), ...command.keys];
+        return [encodeName('unindex'), fromLatin1(String(command.indexId)), ...command.keys];
+      return [encodeName('evict'), fromLatin1(command.onlyVolatile ? '1' : '0'), ...command.keys];
     case 'search':
     case 'index':
       return [encodeName(command.kind), command.message];
     case 'load': {
-      const args = [latin1(command.step), own.encodeNumber(command.restoreId), encodeList(command.keys)];
+      const args = [fromLatin1(command.step), own.encodeNumber(command.restoreId), encodeList(command.keys)];
       return [encodeName('load'), ...args, ...command.values];
     }
     case 'transact':
@@ -212,7 +217,7 @@ function encodeAdminCommand(command: Exclude<AdminCommand, { kind: 'copyPages' }
 /** Decodes an internal command. Throws `FormatError` if `argv` is not a valid one. */
 export function decodeInternalCommand(argv: Argv): InternalCommand {
   const input = new ArgReader(argv);
-  const name = input.next().toString('latin1', 1);
+  const name = toLatin1From(input.next(), 1);
   const command = DECODERS.get(name)?.(input);
   if (command === undefined) throw new FormatError(`unknown internal command ${JSON.stringify(name)}`);
   input.end();
@@ -373,7 +378,7 @@ function decodeLoadCommand(input: ArgReader): InternalCommand {
 }
 
 export function encodeParticipantWriteSets(participants: readonly ParticipantWriteSet[]): Argv {
-  return participants.flatMap(({ groupId, writeSet }) => [latin1(String(groupId)), writeSet]);
+  return participants.flatMap(({ groupId, writeSet }) => [fromLatin1(String(groupId)), writeSet]);
 }
 
 export function decodeParticipantWriteSets(args: Argv): readonly ParticipantWriteSet[] {
@@ -412,17 +417,11 @@ function parseScanPosition(text: string): ScanPosition {
 }
 
 function encodeName(name: string): Buffer {
-  const bytes = Buffer.alloc(name.length + 1, INTERNAL_PREFIX);
-  bytes.write(name, 1, 'latin1');
-  return bytes;
-}
-
-function latin1(text: string): Buffer {
-  return Buffer.from(text, 'latin1');
+  return encodedNames.getOrInsertComputed(name, () => Buffer.from([INTERNAL_PREFIX, ...Buffer.from(name)]));
 }
 
 function parseNumber(arg: Buffer): number {
-  const text = arg.toString('latin1');
+  const text = toLatin1(arg);
   if (!/^\d{1,16}$/.test(text))
     throw new FormatError(`invalid number ${JSON.stringify(text)} in internal command`);
   return Number(text);
@@ -453,7 +452,7 @@ class ArgReader {
   }
 
   text(): string {
-    return this.next().toString('latin1');
+    return toLatin1(this.next());
   }
 
   optionalTxnId(): string | undefined {

@@ -17,6 +17,7 @@ import {
   ByteReader,
   ByteWriter,
   FormatError,
+  sliceOf,
   toLatin1From,
   writeLatin1,
 } from '../../util/bytes.js';
@@ -105,6 +106,8 @@ export function decodeCompactRecord(bytes: Buffer): CompactRecord {
 }
 
 export function decodeRecord(bytes: Buffer): KeyRecord {
+  if (bytes[0] === VERSION && bytes[1] === STRING && bytes[2] === 0)
+    return { kind: 'string', value: sliceOf(bytes, STRING_HEAD.length), expireAtMs: undefined };
   const input = new ByteReader(bytes);
   expectVersion(input);
   const type = input.u8();

@@ -97,7 +97,7 @@ export function encodeWriteSet(
   const out = new ByteWriter().varint(records.size);
   for (const [name, record] of records) {
     out.latin1(name).u8(record === undefined ? 0 : 1);
-    if (record !== undefined) out.bytes(encodeRecord(toCompactRecord(record)));
+    if (record !== undefined) out.bytes(encodeRecord(record));
     if (out.length > bytesMax) return undefined;
   }
   out.varint(generations.length);
