@@ -104,7 +104,7 @@ export const PEER_EXAMPLES = {
     done: [
       { requestId, replies: [payload] },
       { requestId, replies: [], at },
-      { requestId, replies: [], at, otherParts: [{ groupId: 300, at }] },
+      { requestId, replies: [], at, parts: [{ groupId: 300, at }] },
     ],
     rejected: [
       { ...leader, reason: 'busy' },

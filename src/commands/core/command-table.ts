@@ -168,7 +168,7 @@ export const commandRegistry = createCommandRegistry(commandTable);
 
 /** Returns the spec for `argv`, or for its subcommand if it has one. `argv` must not be empty. */
 export function lookupCommand(argv: Args): CommandSpec | undefined {
-  return commandRegistry.find(argv);
+  return lastRequest?.argv === argv ? lastRequest.spec : commandRegistry.find(argv);
 }
 
 export function isRead(spec: CommandSpec): spec is ReadCommand {

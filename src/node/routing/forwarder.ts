@@ -376,14 +376,14 @@ export class Forwarder {
         this.outstanding.addPart(from, reply.requestId, reply.bytes);
         break;
       case 'done': {
-        const { requestId, at: logPosition, otherParts } = reply;
+        const { requestId, at: logPosition, parts } = reply;
         // The last part of an abandoned reply cannot be decoded on its own.
         if (!this.outstanding.has(requestId)) break;
         const replies = reply.replies.map((bytes) => this.outstanding.decode(requestId, bytes));
         const outcome: ForwardOutcome =
           logPosition === undefined
             ? { kind: 'done', replies }
-            : { kind: 'done', replies, logPosition, ...(otherParts && { otherParts }) };
+            : { kind: 'done', replies, logPosition, parts };
         this.outstanding.settle(requestId, outcome);
         break;
       }
@@ -494,10 +494,10 @@ export class Forwarder {
     if (outcome.kind === 'unknown') return { kind: 'unknown', requestId };
     if (outcome.kind === 'done') {
       const replies = outcome.replies.map(encodePeerReply);
-      const { logPosition, otherParts } = outcome;
+      const { logPosition, parts } = outcome;
       return logPosition === undefined
         ? { kind: 'done', requestId, replies }
-        : { kind: 'done', requestId, replies, at: logPosition, ...(otherParts && { otherParts }) };
+        : { kind: 'done', requestId, replies, at: logPosition, parts };
     }
     const { nodeId, term } = this.local.leadership(groupId);
     const range = outcome.reason === 'moved' ? this.local.rangeOf(groupId) : undefined;

@@ -98,7 +98,8 @@ function decodeDistTxn(encoded: readonly Argv[]): DistTxn {
     if (isNamed(argv, TABLE)) tableId = parseNumber(argv[1]);
     else if (isNamed(argv, WATCHED))
       watched.push({ groupId: parseNumber(argv[1]), ...decodeWatchedKeys(argv.slice(2)) });
-    else commands.push(hasPrefix(argv) ? { tableId, ...decodeCall(argv) } : { tableId, argv });
+    else
+      commands.push(hasPrefix(argv) ? { tableId, ...decodeCall(argv) } : { tableId, argv, user: undefined });
   }
   const sizes = encoded[0]![1];
   if (sizes === undefined) return { kind: 'distTxn', watched, commands };

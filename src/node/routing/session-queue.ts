@@ -341,7 +341,7 @@ export class SessionQueue {
       const topology = this.router.forwarder.cluster.topology();
       this.writes.add(request.groupId, topology.locate(request.groupId)?.table, outcome.logPosition);
       if (request.body.kind === 'distTxn')
-        for (const { groupId, at } of outcome.otherParts ??
+        for (const { groupId, at } of outcome.parts ??
           possibleParts(request.groupId, request.body, this.router.node.topology()))
           this.writes.add(groupId, topology.locate(groupId)?.table, at);
     }

@@ -71,14 +71,27 @@ export class Unit {
 export function planUnit(unit: Unit, topology: Topology, client: PipelineClient): Unit {
   unit.layout = topology.layout;
   unit.hasTriedReadNow = false;
-  unit.commands = unit.commands.map(({ table, request }) => ({
-    table: topology.tableById(table.tableId) ?? table,
-    request,
-  }));
-  const groupIds = new Set<number | undefined>(unit.watched.map(({ groupId }) => groupId));
-  for (const command of unit.commands) groupIds.add(groupOfCommand(command, topology, client));
-  unit.groupId = groupIds.size === 1 && !unit.needsTxn ? groupIds.values().next().value : undefined;
+  if (unit.commands.some(({ table }) => topology.tableById(table.tableId) !== table))
+    unit.commands = unit.commands.map(({ table, request }) => ({
+      table: topology.tableById(table.tableId) ?? table,
+      request,
+    }));
+  unit.groupId = unit.needsTxn ? undefined : onlyGroupOf(unit, topology, client);
   return unit;
+}
+
+function onlyGroupOf(
+  { commands, watched }: Unit,
+  topology: Topology,
+  client: PipelineClient,
+): number | undefined {
+  let only = watched[0]?.groupId;
+  for (const command of commands) {
+    const groupId = groupOfCommand(command, topology, client);
+    only ??= groupId;
+    if (groupId === undefined || groupId !== only) return undefined;
+  }
+  return watched.every(({ groupId }) => groupId === only) ? only : undefined;
 }
 
 function groupOfCommand(

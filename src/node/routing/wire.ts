@@ -135,19 +135,19 @@ const PARTS = list<PartPosition>({
   read: (input) => ({ groupId: input.varint(), at: { index: input.varint(), term: input.varint() } }),
 });
 
-/** The replies in RESP3 and, for a write, the position of its log entry. From level 9, a transaction's other parts follow. */
+/** The replies in RESP3 and, for a write, the position of its log entry. From level 9, those of a transaction's parts follow. */
 const DONE: Layout<{
   kind: 'done';
   requestId: number;
   replies: readonly Buffer[];
   at?: LogPosition;
-  otherParts?: readonly PartPosition[];
+  parts?: readonly PartPosition[] | undefined;
 }> = {
-  write(out, { requestId, replies, at, otherParts }) {
+  write(out, { requestId, replies, at, parts }) {
     encodeArgv(out.varint(requestId), replies);
     if (at === undefined) return;
     out.varint(at.index).varint(at.term);
-    if (otherParts !== undefined) PARTS.write(out, otherParts);
+    if (parts !== undefined) PARTS.write(out, parts);
   },
   read(input) {
     const requestId = input.varint();
@@ -155,7 +155,7 @@ const DONE: Layout<{
     if (input.remaining === 0) return { kind: 'done', requestId, replies };
     const at = { index: input.varint(), term: input.varint() };
     if (input.remaining === 0) return { kind: 'done', requestId, replies, at };
-    return { kind: 'done', requestId, replies, at, otherParts: PARTS.read(input) };
+    return { kind: 'done', requestId, replies, at, parts: PARTS.read(input) };
   },
 };
 

@@ -130,7 +130,7 @@ export class CommandCosts {
       this.env.jobs.onClientWork();
       scriptCalls.observer = watcher;
       if (!this.isOn || !scope.isLeader()) return run();
-      const isSampled = this.isSampling && sampler.beginCommand();
+      const isSampled = this.isSampling && scope.groupId !== undefined && sampler.beginCommand();
       if (!isSampled && !this.isWatched) return run();
       // A script that is suspended is measured only until then.
       return runMeasured(isSampled, argv, run, (outcome) =>

@@ -33,18 +33,15 @@ export function buildChanges(
   { timeMs, logsEffects, bytesMax }: { timeMs: number; logsEffects: boolean; bytesMax: number },
 ): Map<number, Changes> | undefined {
   const all = new Map<number, Changes>();
-  for (const txn of txns) {
-    const { isCleared: clears, dropsIndexes, changedInternals: internals, reads, readsWholeTable } = txn;
-    const bySlot = divideBySlot(txn, logsEffects);
-    const groupIds = readsWholeTable
-      ? txn.table.groups.map(({ groupId }) => groupId)
-      : new Set([...reads.keys(), ...bySlot.keys()]);
-    for (const groupId of groupIds) {
-      const { records, generations, effects } = bySlot.get(groupId) ?? emptyChanges();
+  const divided = txns.map((txn) => divideBySlot(txn, logsEffects));
+  const groupIds = new Set([...required, ...divided.flatMap((bySlot) => [...bySlot.keys()])]);
+  for (const [at, txn] of txns.entries()) {
+    const { isCleared: clears, dropsIndexes, changedInternals: internals } = txn;
+    for (const [groupId, { records, generations, effects }] of divided[at]!) {
       const writeSet = encodeWriteSet({ records, generations, dropsIndexes }, bytesMax);
       if (writeSet === undefined) return undefined;
-      const names = reads.get(groupId);
-      const readKeys = readsWholeTable ? 'all' : [...(names ?? [])].filter((name) => !records.has(name));
+      // An only part takes effect at once, and locks nothing.
+      const readKeys = groupIds.size === 1 && logsEffects ? [] : unchangedReads(txn, groupId);
       all.set(groupId, { timeMs, clears, writeSet, effects, readKeys, internals, notices: [] });
     }
   }
@@ -57,14 +54,25 @@ export function buildChanges(
     internals: [],
     notices: [],
   };
-  for (const groupId of required) all.getOrInsert(groupId, nothing);
+  for (const groupId of groupIds) all.getOrInsert(groupId, nothing);
   return all;
 }
 
+function unchangedReads(txn: TableTxn, groupId: number): Changes['readKeys'] {
+  if (txn.readsWholeTable) return 'all';
+  const names = txn.reads.byGroup.get(groupId)?.filter((name) => !txn.hasChanged(name)) ?? [];
+  return names.length > 1 ? [...new Set(names)] : names;
+}
+
+/** The result includes the slots that were only read. */
 function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, SlotChanges> {
   const { records, generations } = txn.toWriteSet();
   const pagesByGeneration = new Map(generations.map((changes) => [changes.generation.name, changes]));
   const bySlot = new Map<number, SlotChanges>();
+  const readGroupIds = txn.readsWholeTable
+    ? txn.table.groups.map(({ groupId }) => groupId)
+    : txn.reads.byGroup.keys();
+  for (const groupId of readGroupIds) bySlot.set(groupId, emptyChanges());
   let effectsByName: Map<string, TableTxn['effects']> | undefined;
   for (const [name, record] of records) {
     const key = fromKeyName(name);

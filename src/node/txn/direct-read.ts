@@ -54,6 +54,7 @@ export async function readDirectly(
       const { position } = execution.journal;
       for (let loads = 0, fault = tryUnit(execution, unit, txn, replies); fault !== undefined; loads++) {
         if (fault instanceof Promise) await fault.then(() => Promise.reject(new Blocked()));
+        else if (slots.hasMissed && fault.needs[0]!.kind !== 'log') return { kind: 'needsGrants' };
         else if (fault.needs[0]!.kind === 'log' || loads === LOADS_PER_UNIT_MAX) throw fault;
         else await execution.loadFor(fault);
         fault = tryUnit(execution, unit, txn, replies);
@@ -67,13 +68,13 @@ export async function readDirectly(
     execution.journal.commit();
     return { kind: 'done', replies, slotCount: slots.count };
   } catch (error) {
-    execution.journal.rollBack();
     if (error instanceof Refused) return { kind: 'refused', reason: error.reason };
     if (error instanceof PageFault)
       return { kind: error.needs[0]!.kind === 'log' ? 'writes' : 'needsGrants' };
     if (error instanceof Blocked || error instanceof AttemptLost) return { kind: 'needsGrants' };
     throw error;
   } finally {
+    execution.journal.rollBack();
     slots.release();
   }
 }
@@ -98,6 +99,8 @@ function tryUnit(
 class ReadableSlots implements Participants {
   readonly logsEffects = true;
   readonly stampMs = 0;
+  /** True once a slot could not be read. */
+  hasMissed = false;
   private readonly used = new Map<number, LocalParticipant>();
 
   constructor(
@@ -110,6 +113,12 @@ class ReadableSlots implements Participants {
   }
 
   find(groupId: number): Participant | undefined {
+    const participant = this.findReadable(groupId);
+    this.hasMissed ||= participant === undefined;
+    return participant;
+  }
+
+  private findReadable(groupId: number): Participant | undefined {
     const known = this.used.get(groupId);
     const slot = known?.slot ?? this.replicas.get(groupId);
     if (slot === undefined || !slot.isLeaderUpToDate || slot.isClosed) return undefined;
@@ -137,7 +146,7 @@ class ReadableSlots implements Participants {
       if (unit.length === 1 && unit[0]!.argv.length <= PRELOADED_UNITS)
         collectKeys(wanted, unit, this.topology, stateMachine);
     this.release();
-    const loads = [...wanted].flatMap(([groupId, keys]) => this.find(groupId)?.preload(keys) ?? []);
+    const loads = [...wanted].flatMap(([groupId, keys]) => this.findReadable(groupId)?.preload(keys) ?? []);
     return loads.length === 0 ? undefined : Promise.all(loads);
   }
 

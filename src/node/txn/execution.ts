@@ -120,8 +120,9 @@ export class Execution implements Suspension {
       if (table === undefined) return false;
       await this.participants.require([item.groupId]);
       const txn = this.txnFor(table.tableId);
-      for (const key of item.keys) txn.noteRead(item.groupId, toKeyName(key));
-      if (item.keys.some((key) => txn.hasChanged(key))) return false;
+      const names = item.keys.map(toKeyName);
+      for (const name of names) txn.noteRead(item.groupId, name);
+      if (names.some((name) => txn.hasChanged(name))) return false;
       if (!(await this.participants.find(item.groupId)!.isUntouched(item))) return false;
     }
     return true;
@@ -133,49 +134,52 @@ export class Execution implements Suspension {
    */
   run(unit: readonly TableCommand[], source: UnitSource, replies: Reply[]): boolean | Promise<boolean> {
     this.source = source;
+    if (unit.length !== 1) return this.runSeveral(unit, replies);
+    const { writeCount } = this;
+    const reply = this.runCommand(unit[0]!, true);
+    if (reply instanceof Promise)
+      return this.finishUnit(reply, 0, unit, replies).then(() => this.writeCount > writeCount);
+    replies.push(reply);
+    return this.writeCount > writeCount;
+  }
+
+  private runSeveral(unit: readonly TableCommand[], replies: Reply[]): boolean | Promise<boolean> {
     const start = { replies: replies.length, writes: this.writeCount };
-    const savepoint = unit.length > 1 ? this.savepoint() : undefined;
+    const savepoint = this.savepoint();
     const finish = (): boolean => {
-      savepoint?.release();
+      savepoint.release();
       return this.writeCount > start.writes;
     };
     const fail = (error: unknown): never => {
-      savepoint?.rollBack();
+      savepoint.rollBack();
       replies.length = start.replies;
       throw error;
     };
     try {
-      const pending = this.runFrom(0, unit, replies);
+      const pending = this.runCommands(unit, replies);
       return pending === undefined ? finish() : pending.then(finish, fail);
     } catch (error) {
       return fail(error);
     }
   }
 
-  private runFrom(first: number, unit: readonly TableCommand[], replies: Reply[]): Promise<void> | undefined {
-    for (let at = first; at < unit.length; at++) {
-      const result = this.runCommand(unit[at]!, true);
-      if (result instanceof Promise) return this.finishUnit(result, at, unit, replies);
-      replies.push(result);
-      if (at + 1 < unit.length && !this.isReadOnly && isLoopBudgetSpent(this.deps.env))
-        return this.finishUnit(
-          this.yield().then(() => replies.pop()!),
-          at,
-          unit,
-          replies,
-        );
+  private runCommands(unit: readonly TableCommand[], replies: Reply[]): Promise<void> | undefined {
+    for (let at = 0; at < unit.length; at++) {
+      const reply = this.runCommand(unit[at]!, true);
+      const mustYield = at + 1 < unit.length && !this.isReadOnly && isLoopBudgetSpent(this.deps.env);
+      if (reply instanceof Promise || mustYield) return this.finishUnit(reply, at, unit, replies);
+      replies.push(reply);
     }
     return undefined;
   }
 
   private async finishUnit(
-    pending: Promise<Reply>,
+    pending: Reply | Promise<Reply>,
     at: number,
     unit: readonly TableCommand[],
     replies: Reply[],
   ): Promise<void> {
-    const reply = await pending;
-    replies.push(reply);
+    replies.push(pending instanceof Promise ? await pending : pending);
     for (const command of unit.slice(at + 1)) {
       if (isLoopBudgetSpent(this.deps.env)) await this.yield();
       const result = this.runCommand(command, true);
@@ -196,23 +200,44 @@ export class Execution implements Suspension {
     const txn = this.txnFor(command.tableId);
     const noticeCount = txn.notices.length;
     const savepoint = this.savepoint();
-    const finish = ({ reply, failed }: Outcome<Reply>): Reply => {
-      if (failed) savepoint.rollBack();
-      else this.keep(savepoint, txn, noticeCount);
-      this.endCommand(txn);
-      return reply;
-    };
-    const fail = (error: unknown): Promise<Reply> => {
-      savepoint.rollBack();
-      if (!(error instanceof PageFault) || this.isReadOnly) throw error;
-      return this.load(error).then(() => this.runCommand(command, false));
-    };
     try {
       const outcome = this.apply(txn, command);
-      return outcome instanceof Promise ? outcome.then(finish, fail) : finish(outcome);
+      if (outcome instanceof Promise) return this.awaitCommand(outcome, savepoint, txn, noticeCount);
+      return this.finishCommand(outcome, savepoint, txn, noticeCount);
     } catch (error) {
-      return fail(error);
+      return this.retryCommand(error, savepoint);
     }
+  }
+
+  private awaitCommand(
+    pending: Promise<Outcome<Reply>>,
+    savepoint: Savepoint,
+    txn: TableTxn,
+    noticeCount: number,
+  ): Promise<Reply> {
+    return pending.then(
+      (outcome) => this.finishCommand(outcome, savepoint, txn, noticeCount),
+      (error) => this.retryCommand(error, savepoint),
+    );
+  }
+
+  private finishCommand(
+    { reply, failed }: Outcome<Reply>,
+    savepoint: Savepoint,
+    txn: TableTxn,
+    noticeCount: number,
+  ): Reply {
+    if (failed) savepoint.rollBack();
+    else this.keep(savepoint, txn, noticeCount);
+    this.endCommand(txn);
+    return reply;
+  }
+
+  private retryCommand(error: unknown, savepoint: Savepoint): Promise<Reply> {
+    savepoint.rollBack();
+    if (!(error instanceof PageFault) || this.isReadOnly) throw error;
+    const { command } = this;
+    return this.load(error).then(() => this.runCommand(command, false));
   }
 
   private apply(
@@ -223,8 +248,9 @@ export class Execution implements Suspension {
     const { anchor, trackingNodeId } = this.source;
     const spec = lookupCommand(argv);
     const keys = this.deps.stateMachine.keys(argv);
-    const groupId = keys.length === 0 ? anchor.descriptor.groupId : groupIdOfKey(txn.table, keys[0]!);
     const isInOneSlot = keys.length === 1 || txn.table.slots === 1 || hasFlag({ flags }, ONE_SLOT);
+    const groupId =
+      keys.length > 0 && isInOneSlot ? groupIdOfKey(txn.table, keys[0]!) : anchor.descriptor.groupId;
     const slot = isInOneSlot ? this.participants.find(groupId)?.slot : undefined;
     const stateMachine =
       slot?.descriptor.tableId === txn.table.tableId ? slot.stateMachine : this.deps.stateMachine;
@@ -375,6 +401,8 @@ export class Execution implements Suspension {
 
   /** The savepoint covers all tables, because one command may change two. */
   private savepoint(): Savepoint {
+    if (this.isReadOnly) return this.journal.savepoint();
+    if (this.source.tables === '') return this.txnFor(this.source.anchor.descriptor.tableId).savepoint();
     const txns = [...this.txns.values()];
     const { position } = this.journal;
     const savepoints = txns.map((txn) => txn.savepoint());

@@ -41,7 +41,8 @@ export abstract class FetchedRows {
   }
 
   record(key: Buffer, name: string, isHeadEnough: boolean): CompactRecord | undefined {
-    if (this.hasRecord(name, isHeadEnough)) return this.records.get(name)!.record;
+    const fetched = this.records.get(name);
+    if (fetched !== undefined && (isHeadEnough || !fetched.lacksValue)) return fetched.record;
     throw new PageFault([{ kind: 'record', key, headOnly: isHeadEnough }]);
   }
 

@@ -48,6 +48,13 @@ export class GrantedSlots implements Participants {
   private readonly left = new Set<number>();
   /** The slots that a busy script holds. */
   private readonly busy = new Map<number, BusyReason>();
+  /** The keys that have been fetched together with a grant. */
+  private readonly sentKeys = new Set<DeclaredKeys>();
+  /**
+   * The slots on other nodes that have answered a request of the attempt in its present extent. The set is replaced
+   * whenever the attempt gets another grant or more requests.
+   */
+  private confirmed = new Set<RemoteParticipant>();
   private readonly budget: FetchBudget;
   private lazyQueue: SessionQueue | undefined;
   private keepAlive: Timer | undefined;
@@ -84,12 +91,17 @@ export class GrantedSlots implements Participants {
   }
 
   async join(wanted: ReadonlyMap<number, DeclaredKeys>, countsKeys = false): Promise<void> {
+    this.confirmed = new Set();
     const missing = [...wanted].filter(
       ([groupId]) => !this.asked.has(groupId) && !this.availability.isDown(groupId),
     );
     if (missing.length > 0) await this.askAll(missing, countsKeys);
     this.check();
-    const loads = [...wanted].flatMap(([groupId, keys]) => this.joined.get(groupId)?.preload(keys) ?? []);
+    const loads: Promise<void>[] = [];
+    for (const [groupId, keys] of wanted) {
+      const load = this.sentKeys.has(keys) ? undefined : this.joined.get(groupId)?.preload(keys);
+      if (load !== undefined) loads.push(load);
+    }
     if (loads.length === 0) return;
     await Promise.all(loads);
     this.check();
@@ -155,7 +167,7 @@ export class GrantedSlots implements Participants {
       expectedRange: this.topology.expectedRange(groupId),
       deadlineMs: env.cachedMonotonicMs() + router.settings.requestTimeoutMs,
       done: (rejection) => {
-        if (rejection === undefined) this.joined.set(groupId, new LocalParticipant(slot, false));
+        if (rejection === undefined) this.onGranted(groupId, new LocalParticipant(slot, false));
         if (rejection === 'moved') router.node.rangeReported(groupId, slot.state.range, this.topology.epoch);
         done(rejection);
       },
@@ -172,6 +184,7 @@ export class GrantedSlots implements Participants {
     this.asked.set(groupId, undefined);
     const distinct = withoutRepeats(wanted);
     const keys = distinct.keys.length + distinct.heads.length <= ROWS_PER_FETCH_MAX ? distinct : NO_KEYS;
+    if (keys === distinct) this.sentKeys.add(wanted);
     const body = internalBatch({ kind: 'grant', txnId, startedAtMs, isAlone, countsKeys, ...keys });
     const outcome = await sendToSlot(
       this.queue,
@@ -186,8 +199,14 @@ export class GrantedSlots implements Participants {
     if (outcome.kind !== 'done' && !hasNoRows)
       return outcome.kind === 'rejected' ? outcome.reason : 'timeout';
     if (this.left.has(groupId)) return 'timeout';
-    const send = (kind: 'read' | 'write', command: InternalCommand) => this.send(groupId, kind, command);
-    const participant = new RemoteParticipant(
+    const send = async (kind: 'read' | 'write', command: InternalCommand): Promise<RouteOutcome> => {
+      const { confirmed } = this;
+      const result = await this.send(groupId, kind, command);
+      if (command.kind === 'fetch' && result.kind === 'done' && result.replies[0]!.kind === 'array')
+        confirmed.add(participant);
+      return result;
+    };
+    const participant: RemoteParticipant = new RemoteParticipant(
       txnId,
       send,
       isByRange(this.topology.locate(groupId)!.table),
@@ -197,11 +216,16 @@ export class GrantedSlots implements Participants {
       await Promise.try(() => participant.onFetched(outcome.replies[0]!, keys)).catch(ignoreRejection);
     else await participant.confirm();
     if (this.left.has(groupId)) return 'timeout';
-    this.joined.set(groupId, participant);
+    this.onGranted(groupId, participant);
     this.keepAlive ??= every(this.node.env, GRANT_IDLE_MS_MAX / 4, () => {
       for (const remote of this.remotes) remote.confirm().catch(() => (this.isLost = true));
     });
     return undefined;
+  }
+
+  private onGranted(groupId: number, participant: LocalParticipant | RemoteParticipant): void {
+    this.joined.set(groupId, participant);
+    if (this.lazyQueue !== undefined) this.confirmed = new Set();
   }
 
   private giveUp(groupId: number): void {
@@ -219,7 +243,7 @@ export class GrantedSlots implements Participants {
     this.check();
     const locals = [...this.joined.values()].filter((participant) => participant instanceof LocalParticipant);
     const confirmation = confirmLeaders(locals);
-    const { remotes } = this;
+    const remotes = this.remotes.filter((remote) => !this.confirmed.has(remote));
     if (confirmation === undefined && remotes.length === 0) return undefined;
     return Promise.all([confirmation, ...remotes.map((remote) => remote.confirm())]).then(() => this.check());
   }

@@ -2,7 +2,7 @@
  * What an attempt does outside of its tables' data, such as reporting a script's calls to MONITOR. An attempt, or a part
  * of it, may be rolled back and run again, and only the last run must count.
  */
-import type { Journal } from '../../slot/model/txn.js';
+import type { Journal, Savepoint } from '../../slot/model/txn.js';
 
 /** Beyond this, the entries so far are treated as final, so that a long script takes bounded memory. */
 const BYTES_MAX = 16 << 20;
@@ -18,6 +18,11 @@ export class AttemptJournal implements Journal {
   /** A position to roll back to. */
   get position(): number {
     return this.settled + this.reports.length;
+  }
+
+  savepoint(): Savepoint {
+    const { position } = this;
+    return { release: doNothing, rollBack: () => this.rollBack(position) };
   }
 
   whenFinal(report: () => void, bytes: number): void {
@@ -50,3 +55,5 @@ export class AttemptJournal implements Journal {
     }
   }
 }
+
+function doNothing(): void {}

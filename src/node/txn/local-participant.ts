@@ -6,7 +6,7 @@ import { toKeyName } from '../../slot/model/key-encoding.js';
 import { internalBatch, type WatchedKeys } from '../../slot/model/request-body.js';
 import { PageFault, type PageNeed, type ScanRange } from '../../slot/model/txn.js';
 import type { Generation } from '../../slot/model/value-body.js';
-import type { CompactRecord } from '../../slot/state/pool/cached-record.js';
+import type { CachedRecord, CompactRecord } from '../../slot/state/pool/cached-record.js';
 import type { PageId } from '../../slot/state/pool/page-pool.js';
 import type { ScanIndexPage } from '../../slot/state/scan/scan-index.js';
 import { LoadProgress } from '../../slot/state/scan/scan-index-loader.js';
@@ -55,16 +55,27 @@ export class LocalParticipant implements Participant {
   }
 
   hasRecord(name: string, isHeadEnough: boolean): boolean {
-    const { state } = this.slot;
-    return (isHeadEnough ? state.findHead(name) : state.find(name)) !== undefined && !this.isLocked(name);
+    return this.find(name, isHeadEnough) !== undefined;
   }
 
   record(key: Buffer, name: string, isHeadEnough: boolean): CompactRecord | undefined {
-    if (!this.hasRecord(name, isHeadEnough)) {
-      const isLoaded = !this.isLocked(name) && this.findMissing([key], isHeadEnough).length === 0;
-      if (!isLoaded) throw new PageFault([{ kind: 'record', key, headOnly: isHeadEnough }]);
-    }
-    return this.view.storedRecord(key, name, isHeadEnough);
+    const cached = this.find(name, isHeadEnough) ?? this.loadOrFault(key, name, isHeadEnough);
+    if (cached === 'absent') return undefined;
+    this.progress.restarts?.onRecord(name, cached.record);
+    return cached.record;
+  }
+
+  private find(name: string, isHeadEnough: boolean): CachedRecord | 'absent' | undefined {
+    const { state } = this.slot;
+    if (this.isLocked(name)) return undefined;
+    return isHeadEnough ? state.findHead(name) : state.find(name);
+  }
+
+  private loadOrFault(key: Buffer, name: string, headOnly: boolean): CachedRecord | 'absent' {
+    if (!this.isLocked(name)) this.findMissing([key], headOnly);
+    const cached = this.find(name, headOnly);
+    if (cached === undefined) throw new PageFault([{ kind: 'record', key, headOnly }]);
+    return cached;
   }
 
   readPage(page: PageId): TreePage {
@@ -163,8 +174,9 @@ const CONFIRM = internalBatch({ kind: 'confirm', txnId: undefined });
  */
 export function confirmLeaders(participants: readonly LocalParticipant[]): Promise<void> | undefined {
   const rounds: Promise<void>[] = [];
+  const nowMs = participants[0]?.slot.env.monotonicMs();
   for (const { slot, term } of participants) {
-    if (slot.raft.term === term && slot.admission.reads.confirmLease(slot.clock.coarseNowMs())) continue;
+    if (slot.raft.term === term && slot.admission.reads.confirmLease(nowMs)) continue;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const deadlineMs = slot.env.monotonicMs() + slot.settings.requestTimeoutMs;
     const request = {

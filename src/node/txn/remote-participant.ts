@@ -49,11 +49,11 @@ export class RemoteParticipant extends FetchedRows implements Participant {
   }
 
   preload(declared: DeclaredKeys): Promise<void> | undefined {
-    const { keys, heads } = withoutRepeats(declared);
+    const { keys, heads } = withoutRepeats(declared, (name, headOnly) => this.lacksRecord(name, headOnly));
     const needs = [
-      ...keys.map((key): PageNeed => ({ kind: 'record', key })),
+      ...keys.map((key): PageNeed => ({ kind: 'record', key, headOnly: false })),
       ...heads.map((key): PageNeed => ({ kind: 'record', key, headOnly: true })),
-    ].filter((need) => this.isMissing(need));
+    ];
     // A key that cannot be read fails only the transaction that needs it.
     return needs.length === 0 ? undefined : this.fetchAll(needs).catch(ignoreRejection);
   }
@@ -97,8 +97,11 @@ export class RemoteParticipant extends FetchedRows implements Participant {
 
   private isMissing(need: PageNeed): boolean {
     if (need.kind !== 'record') return need.kind === 'page';
-    const name = toKeyName(need.key);
-    return !this.hasRecord(name, need.headOnly === true) && !this.locked.has(name);
+    return this.lacksRecord(toKeyName(need.key), need.headOnly === true);
+  }
+
+  private lacksRecord(name: string, isHeadEnough: boolean): boolean {
+    return !this.hasRecord(name, isHeadEnough) && !this.locked.has(name);
   }
 
   private async fetchAll(needs: readonly PageNeed[]): Promise<void> {
@@ -145,10 +148,17 @@ export class RemoteParticipant extends FetchedRows implements Participant {
 }
 
 /** The commands of a batch often share keys, whose rows are fetched only once. */
-export function withoutRepeats({ keys, heads }: DeclaredKeys): DeclaredKeys {
+export function withoutRepeats(
+  { keys, heads }: DeclaredKeys,
+  isWanted = (_name: string, _isHead: boolean): boolean => true,
+): DeclaredKeys {
   const names = new Set<string>();
-  const isNew = (key: Buffer): boolean => names.size < names.add(toKeyName(key)).size;
-  return { keys: keys.filter(isNew), heads: heads.filter(isNew) };
+  const isNew = (name: string, isHead: boolean): boolean =>
+    names.size < names.add(name).size && isWanted(name, isHead);
+  return {
+    keys: keys.filter((key) => isNew(toKeyName(key), false)),
+    heads: heads.filter((key) => isNew(toKeyName(key), true)),
+  };
 }
 
 function numberIn(reply: Reply): number | undefined {

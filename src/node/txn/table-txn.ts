@@ -11,7 +11,6 @@
 import type { TableInfo } from '../../cluster/topology.js';
 import { CommandError } from '../../commands/core/command-spec.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
-import { toKeyName } from '../../slot/model/key-encoding.js';
 import { isBefore } from '../../slot/model/position.js';
 import type { Argv } from '../../slot/model/state-machine.js';
 import { groupIdAt, groupIdOfKey, intervalOf, slotAfter, slotOf } from '../../slot/model/table-layout.js';
@@ -59,6 +58,7 @@ import {
   recordBytes,
 } from './batch-memory.js';
 import type { AttemptJournal } from './journal.js';
+import { KeyReads } from './key-reads.js';
 import type { Participant, Participants } from './participant.js';
 
 /** A generation is numbered by the entry that creates it, so a new one has this placeholder (`slot/state/write-set.ts`). */
@@ -111,8 +111,7 @@ export class InternalFault extends PageFault {
 export class TableTxn extends WriteTxn implements Buffering {
   /** If set, scripts may access only this slot, as on the cluster port. */
   confinedTo: number | undefined;
-  /** The names that were read, by group. */
-  readonly reads = new Map<number, Set<string>>();
+  readonly reads = new KeyReads();
   readsWholeTable = false;
   /** Keyspace hits and misses. */
   hits = 0;
@@ -130,6 +129,8 @@ export class TableTxn extends WriteTxn implements Buffering {
   private hasWritten = false;
   private effect: { readonly name: string; hasWritten: boolean } | undefined;
   private lastRead: { key: Buffer; participant: Participant } | undefined;
+  /** The keys that the command is about to read. They are looked at only once one is missing. */
+  private expected: { readonly keys: readonly Buffer[]; readonly areHeadsEnough: boolean } | undefined;
 
   constructor(private readonly deps: TableTxnDeps) {
     const generations = { index: NO_ENTRY, allocated: 0 };
@@ -156,8 +157,8 @@ export class TableTxn extends WriteTxn implements Buffering {
   }
 
   /** Returns true if an earlier transaction of the batch may have changed the key. */
-  hasChanged(key: Buffer): boolean {
-    return this.isCleared || this.writes.has(toKeyName(key));
+  hasChanged(name: string): boolean {
+    return this.isCleared || this.writes.has(name);
   }
 
   /** Returns true if a command has tried to change something since the last call. */
@@ -174,7 +175,8 @@ export class TableTxn extends WriteTxn implements Buffering {
     });
     for (const { pages } of this.pageWrites?.all ?? [])
       for (const page of pages.values()) bytes += pageBytes(page);
-    for (const names of [...this.reads.values(), this.needRows, this.discarded ?? []])
+    this.reads.removeRepeats();
+    for (const names of [...this.reads.byGroup.values(), this.needRows, this.discarded ?? []])
       for (const name of names) bytes += nameBytes(name);
     return bytes;
   }
@@ -209,26 +211,42 @@ export class TableTxn extends WriteTxn implements Buffering {
     if (this.internalWrites?.has(name)) return this.internalWrites.get(name);
     const found = this.deps.participants.find(groupId)?.internal?.(name);
     if (found === undefined) throw new InternalFault(groupId, name);
-    if (!this.deps.isReadOnly) this.reads.getOrInsertComputed(groupId, () => new Set());
+    if (!this.deps.isReadOnly) this.reads.addGroup(groupId);
     return found.value;
   }
 
   private startRead(key: Buffer, name: string, headOnly: boolean): Participant {
     const groupId = groupIdOfKey(this.table, key);
     const participant = this.deps.participants.find(groupId);
+    // Without grants, a slot that is not available now will not be.
+    if (
+      participant === undefined
+        ? !this.deps.isReadOnly
+        : this.expected && !participant.hasRecord(name, headOnly)
+    )
+      this.requireExpected();
     if (participant === undefined) throw new PageFault([{ kind: 'record', key, headOnly }]);
     if (!this.deps.isReadOnly) this.noteRead(groupId, name);
     this.lastRead = { key, participant };
     return participant;
   }
 
+  override prefetch(keys: readonly Buffer[], areHeadsEnough = false): void {
+    if (!this.isDryRun) this.expected = { keys, areHeadsEnough };
+  }
+
+  private requireExpected(): void {
+    const { expected } = this;
+    this.expected = undefined;
+    if (expected !== undefined) super.prefetch(expected.keys, expected.areHeadsEnough);
+  }
+
   noteRead(groupId: number, name: string): void {
     this.addedBytes += nameBytes(name);
-    this.reads.getOrInsertComputed(groupId, () => new Set()).add(name);
+    this.reads.add(groupId, name);
   }
 
   override shortText(key: Buffer): string | undefined {
-    if (!this.deps.isReadOnly) return undefined;
     const record = this.liveRecord(key, this.keyName(key));
     return record === undefined ? undefined : shortStringOf(record);
   }
@@ -472,7 +490,6 @@ export class TableTxn extends WriteTxn implements Buffering {
       for (const { key } of page.keys) keys.push(key);
       from = page.next;
     }
-    // A fault repeats the whole command, so everything is loaded before the first deletion.
     this.prefetch(keys, true);
     for (const key of keys) this.delete(key);
     this.dropsIndexes = true;
@@ -504,6 +521,7 @@ export class TableTxn extends WriteTxn implements Buffering {
   startCommand(): void {
     this.entriesRead = 0;
     this.lastRead = undefined;
+    this.expected = undefined;
   }
 }
 

@@ -9,9 +9,8 @@ import { PARTS_LEVEL } from '../../cluster/features.js';
 import type { Reply } from '../../resp/reply.js';
 import { isLoopBudgetSpent, pause } from '../../runtime/env.js';
 import { STAGE } from '../../runtime/loop-stages.js';
-import type { LogPosition } from '../../slot/apply/applier.js';
 import type { Notice } from '../../slot/model/txn.js';
-import type { BusyReason, PartPosition, RejectionReason } from '../../slot/requests/request.js';
+import type { BusyReason, RejectionReason } from '../../slot/requests/request.js';
 import { LOG_END } from '../../slot/requests/wait-acks.js';
 import { pushAll } from '../../util/lists.js';
 import type { TopologyView } from '../topology/topology-view.js';
@@ -320,15 +319,19 @@ export class TxnQueue {
         results.map(({ txn }) => txn),
         outcome.reason,
       );
+    if (outcome.kind === 'unknown') {
+      for (const { txn, hasWritten } of results)
+        if (hasWritten) txn.complete(outcome);
+        else reject(txn, 'timeout');
+      return;
+    }
+    const { positions } = outcome;
+    const parts = groupIds?.map((groupId) => ({ groupId, at: positions.get(groupId) ?? LOG_END }));
     for (const { txn, replies, hasWritten } of results) {
-      if (outcome.kind === 'committed')
-        txn.complete({
-          kind: 'done',
-          replies,
-          ...(hasWritten && positionsOf(txn, outcome.positions, groupIds)),
-        });
-      else if (hasWritten) txn.complete({ kind: 'unknown' });
-      else reject(txn, 'timeout');
+      const logPosition = positions.get(txn.anchor.descriptor.groupId) ?? (parts && LOG_END);
+      txn.complete(
+        hasWritten && logPosition ? { kind: 'done', replies, logPosition, parts } : { kind: 'done', replies },
+      );
     }
   }
 
@@ -393,19 +396,6 @@ class Batch {
       for (const { argv } of unit) for (const { length } of argv) this.bytes += length;
     }
   }
-}
-
-function positionsOf(
-  { anchor }: PendingTxn,
-  positions: ReadonlyMap<number, LogPosition>,
-  groupIds: readonly number[] | undefined,
-): { logPosition?: LogPosition; otherParts?: readonly PartPosition[] } {
-  const logPosition = positions.get(anchor.descriptor.groupId);
-  if (groupIds === undefined) return logPosition ? { logPosition } : {};
-  const otherParts = groupIds
-    .filter((groupId) => groupId !== anchor.descriptor.groupId)
-    .map((groupId) => ({ groupId, at: positions.get(groupId) ?? LOG_END }));
-  return { logPosition: logPosition ?? LOG_END, otherParts };
 }
 
 function reject(txn: PendingTxn, reason: RejectionReason): void {

@@ -65,7 +65,7 @@ export class Reads<R> {
     const nowMs = this.slot.clock.coarseNowMs();
     try {
       const replies = this.execute(body, nowMs, NO_PROGRESS, { seed: undefined });
-      return this.confirmLease(nowMs) ? replies : undefined;
+      return this.confirmLease() ? replies : undefined;
     } catch (error) {
       return ignorePageFault(error);
     }
@@ -101,7 +101,7 @@ export class Reads<R> {
         flags,
       };
       const { reply } = this.slot.stateMachine.apply(txn, commands[0]!, context);
-      return this.confirmLease(nowMs) ? [reply] : undefined;
+      return this.confirmLease() ? [reply] : undefined;
     } catch (error) {
       return ignorePageFault(error);
     }
@@ -111,8 +111,8 @@ export class Reads<R> {
    * Checks the lease. This must happen after the read has run and not before, because the process may have
    * been paused in between.
    */
-  confirmLease(nowMs: number): boolean {
-    if (!this.leaseHolds()) return false;
+  confirmLease(nowMs = this.slot.env.monotonicMs()): boolean {
+    if (!this.slot.raft.hasValidLease(nowMs)) return false;
     this.keepGroupAwake(nowMs);
     return true;
   }
@@ -123,7 +123,7 @@ export class Reads<R> {
   }
 
   private keepGroupAwake(nowMs: number): void {
-    if (Math.abs(nowMs - this.keptAwakeAtMs) < KEEP_AWAKE_INTERVAL_MS) return;
+    if (nowMs - this.keptAwakeAtMs < KEEP_AWAKE_INTERVAL_MS) return;
     this.keptAwakeAtMs = nowMs;
     this.slot.unquiesce();
   }

@@ -16,7 +16,7 @@ export type Outcome<R> =
       readonly kind: 'done';
       readonly replies: readonly R[];
       readonly logPosition?: LogPosition;
-      readonly otherParts?: readonly PartPosition[];
+      readonly parts?: readonly PartPosition[] | undefined;
     }
   /** A definite failure: the request had no effect and never will. */
   | { readonly kind: 'rejected'; readonly reason: RejectionReason }
