@@ -15,12 +15,13 @@ import {
 } from '../../slot/model/internal-commands.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import type { Argv } from '../../slot/model/state-machine.js';
-import type { GrantedSlot, ScanRange, Txn, View } from '../../slot/model/txn.js';
+import { type GrantedSlot, PageFault, type ScanRange, type Txn, type View } from '../../slot/model/txn.js';
 import {
   COMMITTED_PREFIX,
   decodeChanges,
   decodePartRecord,
   encodePartRecord,
+  INTERNALS_LOCK,
   keysOfWriteSet,
   UNRESOLVED_PREFIX,
 } from '../../slot/txn/part.js';
@@ -55,6 +56,10 @@ export function readTxnCommand(view: View, command: TxnReadCommand): Reply {
   if (slot === undefined) return NOT_GRANTED;
   if (command.kind === 'fetch') return fetchRows(view, slot, command);
   if (command.kind === 'fetchNames') return fetchNames(view, command.range);
+  if (command.kind === 'fetchInternal') {
+    const value = view.internal(command.name);
+    return slot.isLocked(INTERNALS_LOCK) ? LOCKED : value === undefined ? NULL : bulk(value);
+  }
   const { token, keys } = command;
   const names = keys.map(toKeyName);
   return names.some(slot.isLocked) ? NULL : integer(Number(slot.isUntouched(names, token)));
@@ -84,9 +89,10 @@ function fetchNames(view: View, range: ScanRange): Reply {
   return array(items);
 }
 
-export function applyPart(txn: Txn, { txnId, groupIds, changes }: PartCommand, run: RunEffect): Reply {
+export function applyPart(txn: Txn, part: PartCommand, run: RunEffect): Reply {
+  const { txnId, groupIds, changes } = part;
   if (groupIds.length === 1) applyChanges(txn, changes, run);
-  else txn.putInternal(UNRESOLVED_PREFIX + txnId, encodePartRecord(groupIds, changes));
+  else txn.putInternal(UNRESOLVED_PREFIX + txnId, encodePartRecord(part, changes));
   return OK;
 }
 
@@ -94,10 +100,10 @@ export function applyPart(txn: Txn, { txnId, groupIds, changes }: PartCommand, r
 export function applyResolution(txn: Txn, { txnId, commits }: ResolveCommand, run: RunEffect): Reply {
   const record = txn.internal(UNRESOLVED_PREFIX + txnId);
   if (record === undefined) return integer(0);
-  const { groupIds, changes } = decodePartRecord(record);
+  const { changes, ...members } = decodePartRecord(record);
   if (commits) {
     applyChanges(txn, changes, run);
-    txn.putInternal(COMMITTED_PREFIX + txnId, encodePartRecord(groupIds));
+    txn.putInternal(COMMITTED_PREFIX + txnId, encodePartRecord(members));
   }
   txn.putInternal(UNRESOLVED_PREFIX + txnId, undefined);
   return integer(1);
@@ -113,13 +119,18 @@ export function partStateOf(view: View, txnId: string): Reply {
 function applyChanges(txn: Txn, bytes: Buffer, run: RunEffect): void {
   const { timeMs, clears, writeSet, effects, internals, notices } = decodeChanges(bytes);
   if (clears) txn.clear();
-  // A fault repeats the whole part, so all records are requested first.
-  txn.prefetch(keysOfWriteSet(writeSet), true);
-  txn.prefetch(effects.map(({ key }) => key));
-  txn.replayAt!(timeMs, () => {
-    txn.applyWriteSet(writeSet);
-    for (const { commands } of effects) for (const argv of commands) run(txn, argv, timeMs);
-  });
+  try {
+    txn.replayAt!(timeMs, () => {
+      txn.applyWriteSet(writeSet);
+      for (const { commands } of effects) for (const argv of commands) run(txn, argv, timeMs);
+    });
+  } catch (error) {
+    if (!(error instanceof PageFault)) throw error;
+    // A fault repeats the whole part, so all missing records are requested at once.
+    txn.prefetch(keysOfWriteSet(writeSet), true);
+    txn.prefetch(effects.map(({ key }) => key));
+    throw error;
+  }
   for (const [name, value] of internals) txn.putInternal(name, value);
   for (const notice of notices) txn.publish(notice);
 }

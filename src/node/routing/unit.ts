@@ -27,6 +27,8 @@ export interface PipelineClient {
   readonly isConfined: boolean;
   /** Whether the client has sent READONLY, which lets a follower serve its reads. */
   readonly allowFollowerRead: boolean;
+  /** Whether the user may access only certain tables. */
+  readonly hasTableList?: boolean;
   readonly scriptUser: ScriptUserOf;
 }
 
@@ -69,14 +71,27 @@ export class Unit {
 export function planUnit(unit: Unit, topology: Topology, client: PipelineClient): Unit {
   unit.layout = topology.layout;
   unit.hasTriedReadNow = false;
-  unit.commands = unit.commands.map(({ table, request }) => ({
-    table: topology.tableById(table.tableId) ?? table,
-    request,
-  }));
-  const groupIds = new Set<number | undefined>(unit.watched.map(({ groupId }) => groupId));
-  for (const command of unit.commands) groupIds.add(groupOfCommand(command, topology, client));
-  unit.groupId = groupIds.size === 1 && !unit.needsTxn ? groupIds.values().next().value : undefined;
+  if (unit.commands.some(({ table }) => topology.tableById(table.tableId) !== table))
+    unit.commands = unit.commands.map(({ table, request }) => ({
+      table: topology.tableById(table.tableId) ?? table,
+      request,
+    }));
+  unit.groupId = unit.needsTxn ? undefined : onlyGroupOf(unit, topology, client);
   return unit;
+}
+
+function onlyGroupOf(
+  { commands, watched }: Unit,
+  topology: Topology,
+  client: PipelineClient,
+): number | undefined {
+  let only = watched[0]?.groupId;
+  for (const command of commands) {
+    const groupId = groupOfCommand(command, topology, client);
+    only ??= groupId;
+    if (groupId === undefined || groupId !== only) return undefined;
+  }
+  return watched.every(({ groupId }) => groupId === only) ? only : undefined;
 }
 
 function groupOfCommand(
@@ -89,6 +104,7 @@ function groupOfCommand(
   const mayLogScript =
     featureLevel < PARTS_LEVEL && (client.isConfined || (table.slots === 1 && table.starts === undefined));
   if (request.spec.scripts?.kind === 'call' && !mayLogScript) return undefined;
+  if (request.spec.scripts?.kind === 'libraries' && featureLevel >= PARTS_LEVEL) return undefined;
   if (table.slots === 1) return table.groups[0]!.groupId;
   const plan = planRequest(request, table);
   return plan.kind === 'one' ? table.groups[plan.slot]!.groupId : undefined;

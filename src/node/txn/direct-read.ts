@@ -51,16 +51,21 @@ export async function readDirectly(
       const loading =
         at % PRELOADED_UNITS === 0 && slots.preload(deps, txn.units.slice(at, at + PRELOADED_UNITS));
       if (loading) await loading;
+      const { position } = execution.journal;
       for (let loads = 0, fault = tryUnit(execution, unit, txn, replies); fault !== undefined; loads++) {
         if (fault instanceof Promise) await fault.then(() => Promise.reject(new Blocked()));
+        else if (slots.hasMissed && fault.needs[0]!.kind !== 'log') return { kind: 'needsGrants' };
         else if (fault.needs[0]!.kind === 'log' || loads === LOADS_PER_UNIT_MAX) throw fault;
         else await execution.loadFor(fault);
         fault = tryUnit(execution, unit, txn, replies);
       }
-      if (budget.dropsLast(replies, unit.length)) break;
+      if (!budget.dropsLast(replies, unit.length)) continue;
+      execution.journal.rollBack(position);
+      break;
     }
     const confirmation = slots.confirm();
     if (confirmation !== undefined) await confirmation;
+    execution.journal.commit();
     return { kind: 'done', replies, slotCount: slots.count };
   } catch (error) {
     if (error instanceof Refused) return { kind: 'refused', reason: error.reason };
@@ -69,6 +74,7 @@ export async function readDirectly(
     if (error instanceof Blocked || error instanceof AttemptLost) return { kind: 'needsGrants' };
     throw error;
   } finally {
+    execution.journal.rollBack();
     slots.release();
   }
 }
@@ -93,6 +99,8 @@ function tryUnit(
 class ReadableSlots implements Participants {
   readonly logsEffects = true;
   readonly stampMs = 0;
+  /** True once a slot could not be read. */
+  hasMissed = false;
   private readonly used = new Map<number, LocalParticipant>();
 
   constructor(
@@ -105,6 +113,12 @@ class ReadableSlots implements Participants {
   }
 
   find(groupId: number): Participant | undefined {
+    const participant = this.findReadable(groupId);
+    this.hasMissed ||= participant === undefined;
+    return participant;
+  }
+
+  private findReadable(groupId: number): Participant | undefined {
     const known = this.used.get(groupId);
     const slot = known?.slot ?? this.replicas.get(groupId);
     if (slot === undefined || !slot.isLeaderUpToDate || slot.isClosed) return undefined;
@@ -132,7 +146,7 @@ class ReadableSlots implements Participants {
       if (unit.length === 1 && unit[0]!.argv.length <= PRELOADED_UNITS)
         collectKeys(wanted, unit, this.topology, stateMachine);
     this.release();
-    const loads = [...wanted].flatMap(([groupId, keys]) => this.find(groupId)?.preload(keys) ?? []);
+    const loads = [...wanted].flatMap(([groupId, keys]) => this.findReadable(groupId)?.preload(keys) ?? []);
     return loads.length === 0 ? undefined : Promise.all(loads);
   }
 

@@ -33,8 +33,18 @@ import type { TableCommand, Watched } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { BatchMemory } from './batch-memory.js';
 import { Interruptible } from './interruptible.js';
-import { AttemptLost, Blocked, type Participant, type Participants, Refused } from './participant.js';
-import { slotOfRange, TableFault, TableTxn } from './table-txn.js';
+import { AttemptJournal } from './journal.js';
+import {
+  AttemptLost,
+  Blocked,
+  NeedsDatabases,
+  type Participant,
+  type Participants,
+  Refused,
+} from './participant.js';
+import { DatabasesFault, type SurroundingsNode, TableSurroundings } from './surroundings.js';
+import { InternalFault, slotOfRange, TableFault, TableTxn } from './table-txn.js';
+import { tablesOfTxn } from './txn-id.js';
 
 export interface ExecutionDeps {
   readonly env: Env;
@@ -42,6 +52,8 @@ export interface ExecutionDeps {
   /** The state machine for commands that cannot be attributed to one local slot. */
   readonly stateMachine: StateMachine<Reply>;
   readonly keyspaceEventsEnabled: boolean;
+  /** Absent in a mixed cluster. */
+  readonly node?: SurroundingsNode | undefined;
   /** Returns a state without keys for the table (see `TableTxnDeps`). `slot` supplies the scripts and functions. */
   stateOf(table: TableInfo, slot: NodeSlot): SlotState;
 }
@@ -51,6 +63,8 @@ export interface UnitSource {
   /** The slot to which it was sent. */
   readonly anchor: NodeSlot;
   readonly session: string;
+  /** The tables that it uses, as in the id of an attempt (`node/txn/txn-id.ts`). */
+  readonly tables?: string;
   readonly trackingNodeId: number | undefined;
   /** The limit on the pages that one of its reads may load. */
   readonly readBytesMax: number;
@@ -62,6 +76,8 @@ export class Execution implements Suspension {
   readonly txns = new Map<number, TableTxn>();
   readonly script = new Interruptible(this);
   readonly memory: BatchMemory;
+  /** The caller must commit it or roll it back. */
+  readonly journal = new AttemptJournal();
   /** The command that is running. */
   command!: TableCommand;
   /** The number of changes and messages so far. A unit that leaves it unchanged can safely run again. */
@@ -104,8 +120,9 @@ export class Execution implements Suspension {
       if (table === undefined) return false;
       await this.participants.require([item.groupId]);
       const txn = this.txnFor(table.tableId);
-      for (const key of item.keys) txn.noteRead(item.groupId, toKeyName(key));
-      if (item.keys.some((key) => txn.hasChanged(key))) return false;
+      const names = item.keys.map(toKeyName);
+      for (const name of names) txn.noteRead(item.groupId, name);
+      if (names.some((name) => txn.hasChanged(name))) return false;
       if (!(await this.participants.find(item.groupId)!.isUntouched(item))) return false;
     }
     return true;
@@ -117,49 +134,52 @@ export class Execution implements Suspension {
    */
   run(unit: readonly TableCommand[], source: UnitSource, replies: Reply[]): boolean | Promise<boolean> {
     this.source = source;
+    if (unit.length !== 1) return this.runSeveral(unit, replies);
+    const { writeCount } = this;
+    const reply = this.runCommand(unit[0]!, true);
+    if (reply instanceof Promise)
+      return this.finishUnit(reply, 0, unit, replies).then(() => this.writeCount > writeCount);
+    replies.push(reply);
+    return this.writeCount > writeCount;
+  }
+
+  private runSeveral(unit: readonly TableCommand[], replies: Reply[]): boolean | Promise<boolean> {
     const start = { replies: replies.length, writes: this.writeCount };
-    const savepoint = unit.length > 1 ? this.savepoint() : undefined;
+    const savepoint = this.savepoint();
     const finish = (): boolean => {
-      savepoint?.release();
+      savepoint.release();
       return this.writeCount > start.writes;
     };
     const fail = (error: unknown): never => {
-      savepoint?.rollBack();
+      savepoint.rollBack();
       replies.length = start.replies;
       throw error;
     };
     try {
-      const pending = this.runFrom(0, unit, replies);
+      const pending = this.runCommands(unit, replies);
       return pending === undefined ? finish() : pending.then(finish, fail);
     } catch (error) {
       return fail(error);
     }
   }
 
-  private runFrom(first: number, unit: readonly TableCommand[], replies: Reply[]): Promise<void> | undefined {
-    for (let at = first; at < unit.length; at++) {
-      const result = this.runCommand(unit[at]!, true);
-      if (result instanceof Promise) return this.finishUnit(result, at, unit, replies);
-      replies.push(result);
-      if (at + 1 < unit.length && !this.isReadOnly && isLoopBudgetSpent(this.deps.env))
-        return this.finishUnit(
-          this.yield().then(() => replies.pop()!),
-          at,
-          unit,
-          replies,
-        );
+  private runCommands(unit: readonly TableCommand[], replies: Reply[]): Promise<void> | undefined {
+    for (let at = 0; at < unit.length; at++) {
+      const reply = this.runCommand(unit[at]!, true);
+      const mustYield = at + 1 < unit.length && !this.isReadOnly && isLoopBudgetSpent(this.deps.env);
+      if (reply instanceof Promise || mustYield) return this.finishUnit(reply, at, unit, replies);
+      replies.push(reply);
     }
     return undefined;
   }
 
   private async finishUnit(
-    pending: Promise<Reply>,
+    pending: Reply | Promise<Reply>,
     at: number,
     unit: readonly TableCommand[],
     replies: Reply[],
   ): Promise<void> {
-    const reply = await pending;
-    replies.push(reply);
+    replies.push(pending instanceof Promise ? await pending : pending);
     for (const command of unit.slice(at + 1)) {
       if (isLoopBudgetSpent(this.deps.env)) await this.yield();
       const result = this.runCommand(command, true);
@@ -180,23 +200,44 @@ export class Execution implements Suspension {
     const txn = this.txnFor(command.tableId);
     const noticeCount = txn.notices.length;
     const savepoint = this.savepoint();
-    const finish = ({ reply, failed }: Outcome<Reply>): Reply => {
-      if (failed) savepoint.rollBack();
-      else this.keep(savepoint, txn, noticeCount);
-      this.endCommand(txn);
-      return reply;
-    };
-    const fail = (error: unknown): Promise<Reply> => {
-      savepoint.rollBack();
-      if (!(error instanceof PageFault) || this.isReadOnly) throw error;
-      return this.load(error).then(() => this.runCommand(command, false));
-    };
     try {
       const outcome = this.apply(txn, command);
-      return outcome instanceof Promise ? outcome.then(finish, fail) : finish(outcome);
+      if (outcome instanceof Promise) return this.awaitCommand(outcome, savepoint, txn, noticeCount);
+      return this.finishCommand(outcome, savepoint, txn, noticeCount);
     } catch (error) {
-      return fail(error);
+      return this.retryCommand(error, savepoint);
     }
+  }
+
+  private awaitCommand(
+    pending: Promise<Outcome<Reply>>,
+    savepoint: Savepoint,
+    txn: TableTxn,
+    noticeCount: number,
+  ): Promise<Reply> {
+    return pending.then(
+      (outcome) => this.finishCommand(outcome, savepoint, txn, noticeCount),
+      (error) => this.retryCommand(error, savepoint),
+    );
+  }
+
+  private finishCommand(
+    { reply, failed }: Outcome<Reply>,
+    savepoint: Savepoint,
+    txn: TableTxn,
+    noticeCount: number,
+  ): Reply {
+    if (failed) savepoint.rollBack();
+    else this.keep(savepoint, txn, noticeCount);
+    this.endCommand(txn);
+    return reply;
+  }
+
+  private retryCommand(error: unknown, savepoint: Savepoint): Promise<Reply> {
+    savepoint.rollBack();
+    if (!(error instanceof PageFault) || this.isReadOnly) throw error;
+    const { command } = this;
+    return this.load(error).then(() => this.runCommand(command, false));
   }
 
   private apply(
@@ -207,8 +248,9 @@ export class Execution implements Suspension {
     const { anchor, trackingNodeId } = this.source;
     const spec = lookupCommand(argv);
     const keys = this.deps.stateMachine.keys(argv);
-    const groupId = keys.length === 0 ? anchor.descriptor.groupId : groupIdOfKey(txn.table, keys[0]!);
     const isInOneSlot = keys.length === 1 || txn.table.slots === 1 || hasFlag({ flags }, ONE_SLOT);
+    const groupId =
+      keys.length > 0 && isInOneSlot ? groupIdOfKey(txn.table, keys[0]!) : anchor.descriptor.groupId;
     const slot = isInOneSlot ? this.participants.find(groupId)?.slot : undefined;
     const stateMachine =
       slot?.descriptor.tableId === txn.table.tableId ? slot.stateMachine : this.deps.stateMachine;
@@ -237,6 +279,7 @@ export class Execution implements Suspension {
   }
 
   private keep(savepoint: Savepoint, txn: TableTxn, noticeCount: number): void {
+    txn.finishCommand();
     savepoint.release();
     const { notices } = txn;
     for (let at = noticeCount; at < notices.length; at++)
@@ -277,6 +320,12 @@ export class Execution implements Suspension {
   /** Makes the data of the current command's fault available. */
   async loadFor(fault: PageFault): Promise<void> {
     if (!this.isReadOnly) this.memory.check();
+    if (fault instanceof DatabasesFault) throw new NeedsDatabases();
+    if (fault instanceof InternalFault) {
+      await this.participants.require([fault.groupId]);
+      await this.participants.find(fault.groupId)?.loadInternal?.(fault.name);
+      return this.participants.check();
+    }
     const txn = this.txnFor(fault instanceof TableFault ? fault.tableId : this.command.tableId);
     const { table } = txn;
     const first = fault.needs[0]!;
@@ -325,7 +374,9 @@ export class Execution implements Suspension {
   private txnFor(tableId: number): TableTxn {
     const existing = this.txns.get(tableId);
     if (existing !== undefined) return existing;
-    const { topology, keyspaceEventsEnabled } = this.deps;
+    const { topology, keyspaceEventsEnabled, node } = this.deps;
+    const { journal } = this;
+    const txnForTable = (other: number): TableTxn => this.txnFor(other);
     const table = topology.tableById(tableId)!;
     const txn = new TableTxn({
       table,
@@ -335,15 +386,25 @@ export class Execution implements Suspension {
       state: this.deps.stateOf(table, this.source.anchor),
       keyspaceEventsEnabled,
       featureLevel: topology.featureLevel,
-      txnForTable: (other) => this.txnFor(other),
+      journal,
+      txnForTable,
     });
+    if (node !== undefined) {
+      const anchor = () => this.source.anchor.descriptor;
+      const mayUse = (other: number): boolean =>
+        this.isReadOnly || tablesOfTxn(this.source.tables ?? '').includes(other);
+      txn.surroundings = new TableSurroundings({ node, topology, journal, anchor, mayUse, txnForTable }, txn);
+    }
     this.txns.set(tableId, txn);
     return txn;
   }
 
   /** The savepoint covers all tables, because one command may change two. */
   private savepoint(): Savepoint {
+    if (this.isReadOnly) return this.journal.savepoint();
+    if (this.source.tables === '') return this.txnFor(this.source.anchor.descriptor.tableId).savepoint();
     const txns = [...this.txns.values()];
+    const { position } = this.journal;
     const savepoints = txns.map((txn) => txn.savepoint());
     return {
       release: () => {
@@ -352,6 +413,7 @@ export class Execution implements Suspension {
       rollBack: () => {
         for (const savepoint of savepoints) savepoint.rollBack();
         for (const txn of this.txns.values().drop(txns.length)) txn.reset();
+        this.journal.rollBack(position);
       },
     };
   }
