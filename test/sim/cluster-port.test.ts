@@ -173,6 +173,19 @@ for (const leaders of [[1], [1, 1], [1, 2]])
       assert.deepEqual([rest, await cluster.connect().run('EXISTS b')], [['2'], [0]]);
     }));
 
+test('a script without keys gives the same result alone, in a pipeline and in a transaction', () =>
+  withKeys([1, 1], async (cluster) => {
+    const client = cluster.connect(1, 'cluster');
+    for (const key of ['a', 'b']) {
+      const call = `${script(`return redis.call('EXISTS', '{${key}}absent')`)} 0`;
+      const [alone] = await client.run(call);
+      for (const other of ['a', 'b']) {
+        assert.equal((await client.run(`INCR ${other}`, call)).at(-1), alone);
+        assert.equal((await client.run('MULTI', `INCR ${other}`, call, 'EXEC')).flat().at(-1), alone);
+      }
+    }
+  }));
+
 const FAULTS: Readonly<Record<string, (cluster: ScriptedFailover) => Promise<void>>> = {
   'a leadership transfer': (cluster) => cluster.placeLeaders([1, 2]),
   'a new home': (cluster) => cluster.lead(2),

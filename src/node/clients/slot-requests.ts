@@ -116,6 +116,7 @@ export class SlotRequests {
    */
   transactionTarget(table: TableInfo, request: Request): number | Reply | undefined {
     if (this.allowsCrossSlot) return undefined;
+    if (request.keys.length === 0 && request.spec.scripts?.kind === 'call') return undefined;
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) return plan.redirect;
     if (plan.kind === 'one') return table.groups[plan.slot]!.groupId;

@@ -255,7 +255,9 @@ export class Execution implements Suspension {
     const stateMachine =
       slot?.descriptor.tableId === txn.table.tableId ? slot.stateMachine : this.deps.stateMachine;
     const isReadCommand = spec !== undefined && isRead(spec);
-    txn.confinedTo = hasFlag({ flags }, ONE_SLOT) ? groupId : undefined;
+    // A script without keys gets the first slot, whichever is the anchor of its batch.
+    const ownGroupId = keys.length === 0 ? txn.table.groups[0]!.groupId : groupId;
+    txn.confinedTo = hasFlag({ flags }, ONE_SLOT) ? ownGroupId : undefined;
     txn.nowMs = this.nowMs;
     txn.startCommand();
     const { hits, misses } = txn;
