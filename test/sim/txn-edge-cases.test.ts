@@ -44,3 +44,26 @@ test('a command that blocks its node for seconds keeps the grants of other nodes
     assert.equal(runs.mock.callCount(), 1);
   });
 });
+
+test('reads that span slots count against spreading their table, wherever its leaders are', () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    const client = cluster.connect(3);
+    const countCrossing = async (...commands: string[]) => {
+      const counts = cluster.sim.machines.flatMap(({ node }) => [...node!.view.costs.runCounts.values()]);
+      for (const count of counts) count.crossSlotRuns = 0;
+      await client.run(...commands);
+      return counts.reduce((sum, { crossSlotRuns }) => sum + crossSlotRuns, 0);
+    };
+    for (const leaders of [
+      [1, 1],
+      [1, 2],
+    ]) {
+      await cluster.placeLeaders(leaders);
+      await client.run('MSET a 1 b 1');
+      await client.run('GET a');
+      await client.run('GET b');
+      assert.equal(await countCrossing('GET a', 'GET a'), 0);
+      assert.ok((await countCrossing('MGET a b')) > 0, `MGET with leaders ${leaders}`);
+      assert.ok((await countCrossing('GET a', 'GET b')) > 0, `a pipeline with leaders ${leaders}`);
+    }
+  }));

@@ -89,6 +89,14 @@ export class CommandCosts {
     private readonly onScriptCall: OnScriptCall,
   ) {}
 
+  /** Counts reads that were sent to a slot, and have used others on this node too. They log no part that would count. */
+  countCrossSlotReads(groupId: number, commands: number): void {
+    const count = this.runCounts.get(groupId);
+    if (count === undefined) return;
+    count.runs += commands;
+    count.crossSlotRuns += commands;
+  }
+
   /** Must be called when a watcher is turned on or off. */
   watchersChanged(): void {
     this.isWatched = this.watchers.some(({ isOn }) => isOn);
@@ -241,5 +249,6 @@ function isReadCommand(argv: Args): boolean {
 /** A part stands for all the commands whose changes it has. */
 function crossSlotRunsOf(command: InternalCommand): number {
   if (command.kind === 'part') return isOnlyPart(command) ? 0 : weightOfInternalCommand(command);
+  if (command.kind === 'fetch') return command.heads.length + command.keys.length;
   return Number(command.kind === 'lock' || command.kind === 'readKeys');
 }

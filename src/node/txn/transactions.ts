@@ -63,7 +63,7 @@ export interface TransactionsDeps {
     readonly accessHistories: { of(tableId: number): SlotState['accesses'] };
     readonly sizeLimits: { isFull(tableId: number): boolean };
     readonly pubsub: Pick<PubSub, 'needsKeyEvents' | 'publishNotices' | 'countReceivers'>;
-    readonly view: { readonly costs: Pick<CommandCosts, 'instrument'> };
+    readonly view: { readonly costs: Pick<CommandCosts, 'instrument' | 'countCrossSlotReads'> };
     topology(): TopologyView;
     publishedTopology(): TopologyView;
   };
@@ -190,7 +190,10 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     if (result.kind === 'writes') for (const name of scripts) this.readOnlyFastPath.recordWrite(name);
     if (result.kind !== 'done') return this.enqueue(txn);
     for (const name of scripts) this.readOnlyFastPath.recordReadOnly(name);
-    if (result.slotCount > 1) this.replicas.stats.crossSlotTxns++;
+    if (result.slotCount > 1) {
+      this.replicas.stats.crossSlotTxns++;
+      this.deps.node.view.costs.countCrossSlotReads(txn.anchor.descriptor.groupId, result.replies.length);
+    }
     txn.complete({ kind: 'done', replies: result.replies });
   }
 
