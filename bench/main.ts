@@ -14,6 +14,7 @@ import { runMove } from './capacity/move.js';
 import { runRebalance } from './capacity/rebalance.js';
 import { runReclaim } from './capacity/reclaim.js';
 import { runScale } from './capacity/scale.js';
+import { runSpreading } from './capacity/spreading.js';
 import { runWaitingClients } from './clients/waiting-clients.js';
 import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
 import { runFigures } from './figures/figures.js';
@@ -72,6 +73,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   ],
   move: [runMove, 'the rate at which a replica of 5 GB moves between idle nodes'],
   rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
+  spreading: [runSpreading, 'the gain from spreading a table that saturates its home, under CPU quotas'],
   backup: [runBackup, 'back up 10 GB under writes, through a split, a kill and an outage of the store'],
   memory: [runMemory, 'peak memory of nodes with 512 MiB under all kinds of large requests'],
   soak: [runSoak, 'two hours of real clients through an upgrade, kills and a restore'],

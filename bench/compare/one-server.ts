@@ -31,13 +31,15 @@ const DEFAULTS = {
 };
 type Options = typeof DEFAULTS;
 
-const SYSTEMS = ['one', 'home', 'spread', 'redis', 'previous'] as const;
+const SYSTEMS = ['one', 'home', 'spread', 'redis', 'previous', 'previous-split'] as const;
 type SystemName = (typeof SYSTEMS)[number];
 
 export interface Workload extends Case {
   /** Undefined for BullMQ. */
   readonly load?: Partial<LoadSpec>;
-  /** The systems that it runs on besides `one`, each with the lowest acceptable ratio. */
+  /** The system that the others are compared with. The default is `one`. */
+  readonly base?: SystemName;
+  /** The other systems that it runs on, each with the lowest acceptable ratio. */
   readonly ratiosMin: Partial<Record<SystemName, number>>;
 }
 
@@ -70,6 +72,13 @@ const WORKLOADS: readonly Workload[] = [
     load: { via: 'leader' },
     ratiosMin: { redis: 0.8, previous: ratiosMin.previous },
   },
+  {
+    selector: 'load',
+    name: 'Bulk load in pipelines of 1,000',
+    load: { keys: 5_000_000, connections: 4, pipeline: 1000, via: 'one' },
+    base: 'home',
+    ratiosMin: { 'previous-split': 0.8 },
+  },
 ];
 
 export const oneServer: Suite<Workload, Options> = {
@@ -84,12 +93,17 @@ export const oneServer: Suite<Workload, Options> = {
   async *measure(workloads, context) {
     const { options, report } = context;
     const chosen = new OptionValues({ systems: options.systems }).list('systems', SYSTEMS);
-    const needed = chosen.filter((name) => workloads.some((one) => name in one.ratiosMin));
-    const { systems, checkLayouts } = await startSystems(['one', ...needed], context);
+    const othersOf = (workload: Workload): SystemName[] =>
+      chosen.filter((name) => name in workload.ratiosMin);
+    const namesOf = (workload: Workload): SystemName[] => [workload.base ?? 'one', ...othersOf(workload)];
+    const selected = workloads.filter(
+      (workload) => workload.base === undefined || othersOf(workload).length > 0,
+    );
+    const { systems, checkLayouts } = await startSystems([...new Set(selected.flatMap(namesOf))], context);
     if (workloads.some(({ load }) => load?.mix?.endsWith('get'))) await fillKeys(systems, report);
     await warmUp(WORKLOADS[0]!, systems, FIRST_WARM_UP_FACTOR * options['warm-seconds'], report);
-    for (const workload of workloads) {
-      const compared = systems.filter(({ name }) => name === 'one' || name in workload.ratiosMin);
+    for (const workload of selected) {
+      const compared = namesOf(workload).flatMap((wanted) => systems.filter(({ name }) => name === wanted));
       const tables = await (workload.load ? measureLoad : measureJobs)(workload, compared, context);
       for (const [title, results] of Object.entries(tables))
         for (const result of results) yield judge(title, workload, result, results[0]!, context);
@@ -111,6 +125,7 @@ async function startSystems(names: readonly SystemName[], { options, report, man
     spread: [createPool(options.slots, 'spread'), 'talus'],
     redis: [oneSlot, 'redis-wait'],
     previous: [oneSlot, '0.3.0'],
+    'previous-split': [createPool(options.slots, 'spread'), '0.3.0'],
   };
   const systems: System[] = [];
   const layouts = new Map<SystemName, string>();
@@ -170,8 +185,8 @@ async function measureJobs(workload: Workload, systems: readonly System[], conte
   const { rounds, jobs, 'warm-seconds': warmSeconds } = context.options;
   const turns = new Map(systems.map(({ name }) => [name, [] as JobResults[]]));
   const errors: string[] = [];
-  // Round 0 is the warm-up.
-  for (let round = warmSeconds > 0 ? 0 : 1; round <= rounds; round++) {
+  // The rounds up to 0 are the warm-up. Each takes a few seconds.
+  for (let round = 1 - Math.ceil(warmSeconds / 3); round <= rounds; round++) {
     for (const system of systems) {
       const targets = await system.targets('all');
       const ports = times(NODES, (at) => targets[at % targets.length]!.port);
@@ -215,7 +230,7 @@ function judge(
   title: string,
   workload: Workload,
   result: Result,
-  oneSlot: Result,
+  base: Result,
   context: Context<Options>,
 ): Row {
   const labels: Readonly<Record<string, string>> = {
@@ -224,14 +239,15 @@ function judge(
     spread: `${context.options.slots} slots with leaders apart`,
     redis: 'Redis',
     previous: 'the previous release',
+    'previous-split': `the previous release with ${context.options.slots} slots`,
   } satisfies Record<SystemName, string>;
   const { name, perSecond, p50Ms, p99Ms, cpuUs } = result;
-  const [of, to] = name === 'home' || name === 'spread' ? [result, oneSlot] : [oneSlot, result];
+  const [of, to] = name === 'home' || name === 'spread' ? [result, base] : [base, result];
   const ratio = { value: of.perSecond / to.perSecond, isUpperBound: to.isLowerBound };
   const min = workload.ratiosMin[name as SystemName];
   if (min !== undefined)
     context.report.ratioAtLeast(`${title}, ${labels[of.name]} to ${labels[to.name]}`, ratio, min);
-  const shown = of === to ? '' : `${of === result ? '' : '1 slot has '}${ratio.value.toFixed(2)}x`;
+  const shown = of === to ? '' : `${of === result ? '' : `${labels[of.name]}: `}${ratio.value.toFixed(2)}x`;
   return [
     `${title}, ${labels[name]}`,
     perSecond.toFixed(0),

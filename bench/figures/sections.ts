@@ -22,7 +22,7 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
   },
   'capacity-1kb': capacity('1kb', '--workloads read,uncached-read,write'),
   'capacity-100b': capacity('100b', '--pool-bytes 64MiB --workloads read,write'),
-  'one-server': { command: 'one-server --seconds 2 --warm-seconds 2 --jobs 2000', tables: ['one-server'] },
+  'one-server': { command: 'one-server --seconds 2 --warm-seconds 6 --jobs 2000', tables: ['one-server'] },
   failover: { command: 'failover --kills 5', tables: ['failover'] },
   search: { command: 'search --documents 400000', tables: ['search'] },
   vectors: { command: 'vectors --count 80000', tables: ['vectors'] },
