@@ -2,7 +2,7 @@
  * Decides which tables have their leaders spread over the nodes instead of on one home node
  * (`pm/home-nodes.ts`). Spreading lets a table use several event loops, but makes every request that spans
  * slots cross the network. It therefore pays only for a table that saturates its home with requests that rarely
- * span slots.
+ * span slots. Even then it may not, because each leader batches fewer writes, so PM checks the result.
  */
 import type { Env } from '../runtime/env.js';
 import { maxOf } from '../util/lists.js';
@@ -24,10 +24,23 @@ const KEEP_FACTOR = 0.5;
 const ADOPT_FACTOR = 2;
 /** A table counts as spread already if no node leads more than this share of its slots. */
 const SPREAD_SHARE_MAX = 2 / 3;
+/** After this time, the leaders have moved, and their load is known. */
+const TRIAL_MS = 2 * MEASURED_AFTER_MS;
+/** A busy table returns to its home if spreading has left it less than this share of its rate. */
+const TRIAL_RATE_MIN = 0.95;
+const RETRY_AFTER_MS = 3_600_000;
+
+/** The last attempt to spread a table. */
+interface Trial {
+  readonly startMs: number;
+  readonly commandsBefore: number;
+  hasFailed: boolean | undefined;
+}
 
 export class TableSpreading {
   /** When each table was last busy, oldest first. */
   private readonly busyAtMs = new Map<number, number>();
+  private readonly trials = new Map<number, Trial>();
 
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
@@ -41,8 +54,15 @@ export class TableSpreading {
     const { tableId } = slots[0]!;
     this.forgetIdleTables(nowMs);
     const groupIds = slots.map(({ groupId }) => groupId);
-    const { utilization, crossingFraction } = this.nodes.utilization.sustainedLoadOf(groupIds, nowMs);
-    if (crossingFraction > CROSSING_FRACTION_MAX) {
+    const { utilization, commands, crossingFraction } = this.nodes.utilization.sustainedLoadOf(
+      groupIds,
+      nowMs,
+    );
+    const trial = this.trials.get(tableId);
+    if (trial !== undefined && nowMs >= trial.startMs + TRIAL_MS)
+      trial.hasFailed ??=
+        utilization >= this.busyUtilization && commands < TRIAL_RATE_MIN * trial.commandsBefore;
+    if (crossingFraction > CROSSING_FRACTION_MAX || trial?.hasFailed) {
       this.busyAtMs.delete(tableId);
       return false;
     }
@@ -51,6 +71,8 @@ export class TableSpreading {
       ? utilization >= this.busyUtilization * (this.busyAtMs.has(tableId) ? KEEP_FACTOR : ADOPT_FACTOR)
       : utilization >= this.busyUtilization && this.hasSpareNode(slots, nowMs);
     if (isBusy) {
+      if (!areLeadersApart && slots.length > 1 && !this.busyAtMs.has(tableId))
+        this.trials.set(tableId, { startMs: nowMs, commandsBefore: commands, hasFailed: undefined });
       this.busyAtMs.delete(tableId);
       this.busyAtMs.set(tableId, nowMs);
     }
@@ -68,6 +90,8 @@ export class TableSpreading {
   }
 
   private forgetIdleTables(nowMs: number): void {
+    for (const [tableId, { startMs }] of this.trials)
+      if (startMs + RETRY_AFTER_MS <= nowMs) this.trials.delete(tableId);
     for (const [tableId, atMs] of this.busyAtMs) {
       if (atMs + SPREAD_FOR_MS > nowMs) return;
       this.busyAtMs.delete(tableId);

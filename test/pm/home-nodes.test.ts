@@ -103,6 +103,7 @@ interface Load {
   readonly utilization: number;
   readonly crossingFraction?: number;
   readonly idleCores?: number;
+  readonly commands?: number;
 }
 
 /** Three nodes that follow PM's orders, and report the load of a table with 16 slots. */
@@ -115,12 +116,15 @@ async function startCluster(firstLeaderOf: (groupId: number) => number) {
   await harness.clock.pass(50);
   const groupIds = nodes[0]!.topology.tables[0]!.groups.map(({ groupId }) => groupId);
   const leaders = new Map(groupIds.map((groupId) => [groupId, firstLeaderOf(groupId)]));
-  const activityOf = (nodeId: number, { utilization, crossingFraction = 0, idleCores = 2 }: Load) => {
+  const activityOf = (
+    nodeId: number,
+    { utilization, crossingFraction = 0, idleCores = 2, commands = 100 }: Load,
+  ) => {
     const led = groupIds.filter((groupId) => utilization > 0 && leaders.get(groupId) === nodeId);
     const loopBusyMs = (1000 * utilization * led.length) / groupIds.length;
     return {
       spanMs: 1000,
-      slots: led.map((groupId) => ({ groupId, commands: 100, crossSlotCommands: 100 * crossingFraction })),
+      slots: led.map((groupId) => ({ groupId, commands, crossSlotCommands: commands * crossingFraction })),
       process: { loopBusyMs, machineIdleMs: 1000 * idleCores } as Activity['process'],
     };
   };
@@ -161,6 +165,14 @@ test('a spread table is gathered once its requests span slots', async () => {
   const run = await startCluster(() => 1);
   assert.equal((await run(120, { utilization: 1 })).nodes, 3);
   assert.equal((await run(60, { utilization: 1, crossingFraction: 0.2 })).nodes, 1);
+});
+
+test('a table that spreading has made slower returns to its home, and stays there for an hour', async () => {
+  const run = await startCluster(() => 1);
+  assert.equal((await run(60, { utilization: 1 })).nodes, 3);
+  assert.deepEqual(await run(150, { utilization: 2.5, commands: 75 }), { nodes: 1, transfers: 10 });
+  assert.deepEqual(await run(3300, { utilization: 1 }), { nodes: 1, transfers: 0 });
+  assert.equal((await run(300, { utilization: 1 })).nodes, 3);
 });
 
 test('leaders that a failover or an earlier PM left apart are gathered, unless one node is clearly too few', async () => {

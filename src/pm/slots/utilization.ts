@@ -78,19 +78,20 @@ export class UtilizationTracker {
   }
 
   /**
-   * Returns the share of one event loop that the slots used together during the last 30 seconds, and the
-   * fraction of their commands that were steps of cross-slot transactions.
+   * Returns the share of one event loop that the slots used together during the last 30 seconds, their
+   * commands per second, and the fraction of those that were steps of cross-slot transactions.
    */
   sustainedLoadOf(
     groupIds: readonly number[],
     nowMs: number,
-  ): { readonly utilization: number; readonly crossingFraction: number } {
+  ): { readonly utilization: number; readonly commands: number; readonly crossingFraction: number } {
     const sum = (loads: SustainedLoads): number =>
       groupIds.reduce((total, groupId) => total + loads.rate(groupId, nowMs), 0);
     const commands = sum(this.commands);
-    if (commands === 0) return { utilization: 0, crossingFraction: 0 };
+    if (commands === 0) return { utilization: 0, commands, crossingFraction: 0 };
     return {
       utilization: sum(this.sustainedWork) / 1000,
+      commands,
       crossingFraction: sum(this.crossSlotCommands) / commands,
     };
   }
