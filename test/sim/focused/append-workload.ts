@@ -25,7 +25,6 @@ const KEYS_PER_TAG = 3;
 const SEPARATOR = ';';
 /** Large enough that a list is stored in pages. */
 const LIST_ITEMS = Array.from({ length: 12 }, (_, at) => `${at}`.padEnd(400, '.'));
-const TTL_MS_MAX = 20;
 const APPEND_SCRIPT = "return redis.call('append', ARGV[1], ARGV[2])";
 
 export class AppendWorkload {
@@ -106,7 +105,7 @@ export class AppendWorkload {
     };
   }
 
-  // --- Transactions. The first tag has more keys than the second, so its slot is the coordinator. ---
+  // --- Transactions over the slots of two tags ---
 
   readonly appendAcross = (tags = this.randomTags()): Command[] =>
     this.transaction(this.keysAcross(tags), []);
@@ -117,32 +116,40 @@ export class AppendWorkload {
     return this.transaction(keys.splice(this.random.below(keys.length), 1), keys);
   };
 
-  /** Runs as an optimistic read. */
+  /** Needs no grants if one node leads both slots. */
   readonly readAcross = (tags = this.randomTags()): Command[] =>
     this.random.below(2) === 0
       ? [this.readKeys(this.keysAcross(tags))]
       : this.transaction([], this.keysAcross(tags));
 
-  /** WATCH makes a read-only transaction acquire locks. */
-  readonly readAcrossWithLocks = (tags = this.randomTags()): Command[] => [
+  /** WATCH makes a read-only transaction ask for grants. */
+  readonly readAcrossUnderGrants = (tags = this.randomTags()): Command[] => [
     { argv: ['WATCH', `${tags[0]}unchanged`], settle: () => {} },
     ...this.transaction([], this.keysAcross(tags)),
   ];
 
-  /** Creates a large list that is about to expire, and removes its expiry in a cross-slot transaction. */
-  readonly persistAcross = (tags = this.randomTags()): Command[] => {
-    const key = `${tags[1]}list${++this.unique}`;
-    const ttlMs = 1 + this.random.below(TTL_MS_MAX);
+  /** Reads all keys of two tags, and `absentCount` keys of the second that do not exist. */
+  readonly readTags = (tags: readonly [Tag, Tag], absentCount: number): Command[] => {
+    const absent = Array.from({ length: absentCount }, (_, at) => `${tags[1]}absent${at}`);
+    return [this.readKeys([...tags.flatMap((tag) => this.keysOf(tag)), ...absent])];
+  };
+
+  /** Creates a large list that is about to expire. */
+  readonly createExpiringList = (tag: Tag, ttlMs: number): Command[] => {
+    const key = this.listOf(tag);
     const create = [
       ['RPUSH', key, ...LIST_ITEMS],
       ['PEXPIRE', key, `${ttlMs}`],
     ];
-    return [
-      ...multi(create, () => {}),
-      ...this.transaction(this.keysAcross(tags).slice(0, 2), [], [['PERSIST', key]], (reply) => {
-        if (reply.kind === 'integer' && Number(reply.value) === 1) this.persisted.add(key);
-      }),
-    ];
+    return multi(create, () => {});
+  };
+
+  /** Removes the expiry of the second tag's list. */
+  readonly persistAcross = (tags: readonly [Tag, Tag]): Command[] => {
+    const key = this.listOf(tags[1]);
+    return this.transaction(this.keysAcross(tags).slice(0, 2), [], [['PERSIST', key]], (reply) => {
+      if (reply.kind === 'integer' && Number(reply.value) === 1) this.persisted.add(key);
+    });
   };
 
   /** Appends to one key, and runs a command in the async table. */
@@ -234,6 +241,10 @@ export class AppendWorkload {
 
   private keysOf(tag: Tag): string[] {
     return Array.from({ length: KEYS_PER_TAG }, (_, at) => `${tag}${this.generation}-${at}`);
+  }
+
+  private listOf(tag: Tag): string {
+    return `${tag}${this.generation}-list`;
   }
 
   private randomKey(tag: Tag): string {
