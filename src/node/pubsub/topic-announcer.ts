@@ -119,8 +119,12 @@ export class TopicAnnouncer {
     this.waiters.add(waiter);
   }
 
+  /** A waiter needs every acknowledgement that an earlier one does. */
   private releaseAcknowledged(): void {
-    for (const waiter of this.waiters) if (waiter.peers.every(hasAcknowledged)) this.release(waiter);
+    for (const waiter of this.waiters) {
+      if (!waiter.peers.every(hasAcknowledged)) return;
+      this.release(waiter);
+    }
   }
 
   private release(waiter: AckWaiter): void {
