@@ -243,3 +243,14 @@ test('concurrent calls never get the same value of a counter', () =>
     for (const client of clients) for (const value of await client.replies()) values.add(value);
     assert.equal(values.size, 300);
   }));
+
+test("a library's variables survive a split, in both halves", () =>
+  withScriptedFailover({}, async (cluster) => {
+    const client = cluster.connect();
+    await cluster.lead(1);
+    assert.deepEqual(await client.run(COUNTER, 'FCALL next 0'), ['counter', 1]);
+    await cluster.setSlots('default', 2);
+    await cluster.lead(1);
+    for (const [at, key] of [...'abab'].entries())
+      assert.deepEqual(await client.run(`FCALL next 1 ${key}`), [at + 2]);
+  }));

@@ -30,7 +30,7 @@ interface Sharing {
   readonly loadIds: readonly (readonly [name: string, id: number])[];
 }
 
-const SHARING_RECORD = 'function-sharing';
+export const SHARING_RECORD = 'function-sharing';
 const NOT_SHARED: Sharing = { tableIds: [], loadIds: [] };
 const sharingCache = new WeakMap<Buffer, Sharing>();
 

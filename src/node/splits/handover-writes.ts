@@ -4,6 +4,7 @@
  */
 import { FENCE_RECORD } from '../../bulk-load/fence.js';
 import { isCodeRecord } from '../../bulk-load/steps.js';
+import { SHARING_RECORD } from '../../commands/scripts/shared-libraries.js';
 import type { StoredState } from '../../slot/checkpoint/stored-states.js';
 import type { RangeMappedEngine, RangeMapping } from '../../slot/engine/range-mapped-engine.js';
 import { internalKey, metaKey, nodeKey } from '../../slot/model/key-encoding.js';
@@ -140,7 +141,7 @@ function deleteStateRows({ state, meta }: CheckpointedState): readonly EngineWri
  * which the pages of large values are stored).
  */
 export function isCopiedToBothHalves(name: string): boolean {
-  return isCodeRecord(name) || name === FENCE_RECORD || name === GENERATION_OFFSET;
+  return isCodeRecord(name) || [SHARING_RECORD, FENCE_RECORD, GENERATION_OFFSET].includes(name);
 }
 
 function statePartsOf(engine: RangeMappedEngine, state: SlotState): readonly RangeMapping[] {
