@@ -254,3 +254,22 @@ test("a library's variables survive a split, in both halves", () =>
     for (const [at, key] of [...'abab'].entries())
       assert.deepEqual(await client.run(`FCALL next 1 ${key}`), [at + 2]);
   }));
+
+test("a run that has only guessed a key's value leaves nothing in large variables", () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.placeLeaders([1, 2]);
+    const client = cluster.connect();
+    const cache = library(
+      'cache',
+      `local values, padding = {}, {}
+      redis.register_function('pad', function() for i = 1, 90 do padding[i] = i .. string.rep('x', 100000) end end)
+      redis.register_function('cached', function(keys, args)
+        values[args[1]] = values[args[1]] or redis.call('GET', args[1]) or 'missing'
+        return values[args[1]]
+      end)`,
+    );
+    await client.run(cache, 'MSET a 1 b 2', 'FCALL pad 0');
+    // The second call fills the journal, and its key is on another node.
+    const replies = await client.run('MULTI', 'SET b 2', 'FCALL cached 0 b', 'FCALL cached 0 a', 'EXEC');
+    assert.deepEqual(replies.at(-1), ['OK', '2', '1']);
+  }));

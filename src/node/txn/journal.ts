@@ -26,16 +26,20 @@ export class AttemptJournal implements Journal {
   }
 
   whenFinal(report: () => void, bytes: number): void {
+    this.reserve(bytes);
     this.reports.push(report);
-    this.bytes += ENTRY_BYTES + bytes;
-    if (this.bytes > BYTES_MAX) this.commit();
   }
 
   onRollback(undo: () => void, bytes: number): void {
+    this.reserve(bytes);
     this.undos.set(this.position, undo);
     this.reports.push(undefined);
+  }
+
+  /** The new entry is never treated as final, because it may come from a run that has only guessed what it read. */
+  private reserve(bytes: number): void {
+    if (this.bytes + ENTRY_BYTES + bytes > BYTES_MAX) this.commit();
     this.bytes += ENTRY_BYTES + bytes;
-    if (this.bytes > BYTES_MAX) this.commit();
   }
 
   commit(): void {
