@@ -9,9 +9,13 @@ import type { Reply } from '../resp/reply.js';
 export interface ScriptCallObserver {
   /**
    * Called before each command. May return a callback, which receives the command's reply. That returns another one,
-   * which is called unless the run is discarded and repeated.
+   * which is called unless the run is discarded and repeated. `databaseId` is undefined in a mixed cluster.
    */
-  onCall(spec: CommandSpec, argv: Args): ((reply: Reply) => () => void) | undefined;
+  onCall(
+    spec: CommandSpec,
+    argv: Args,
+    databaseId: number | undefined,
+  ): ((reply: Reply) => () => void) | undefined;
 }
 
 export const scriptCalls: { observer: ScriptCallObserver | undefined } = { observer: undefined };

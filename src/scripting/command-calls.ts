@@ -146,7 +146,7 @@ export class CommandCalls implements CommandExecutor {
     if (rejectionReply !== undefined) return rejectionReply;
     if (checksLevels && 'level' in spec && this.isTooNew(requiredLevel(spec, originalArgv)))
       return error(SYNTAX_ERROR);
-    const onReply = this.observer?.onCall(spec, originalArgv);
+    const onReply = this.observer?.onCall(spec, originalArgv, this.environment.view.surroundings?.databaseId);
     const missed = this.missingPages.length;
     if (missed === 0) this.calls++;
     else if (++this.speculativeCalls > Math.max(SPECULATIVE_CALLS_MAX, this.calls))

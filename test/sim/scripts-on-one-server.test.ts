@@ -6,6 +6,7 @@ import { Node } from '../../src/node/node.js';
 import type { TopologyView } from '../../src/node/topology/topology-view.js';
 import { Slot } from '../../src/slot/slot.js';
 import { ASYNC_TABLE } from './async-workload.js';
+import { plain } from './failover-workload.js';
 import { PREVIOUS_LEVEL, raiseLevel } from './mixed-cluster.js';
 import { asyncTable, type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
 
@@ -272,4 +273,29 @@ test("a run that has only guessed a key's value leaves nothing in large variable
     // The second call fills the journal, and its key is on another node.
     const replies = await client.run('MULTI', 'SET b 2', 'FCALL cached 0 b', 'FCALL cached 0 a', 'EXEC');
     assert.deepEqual(replies.at(-1), ['OK', '2', '1']);
+  }));
+
+test("MONITOR reports a script's calls in its own database", () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    const { placement, scheduler } = cluster.sim;
+    // A database that has been dropped comes back with another table id.
+    await inDatabase(cluster, 2);
+    await scheduler.settle(placement.pm!.manager.dropTable('2'), 20_000_000, 'the drop');
+    await cluster.pass(500);
+    const clients = [await inDatabase(cluster, 1), await inDatabase(cluster, 2)];
+    await cluster.setSlots('1', 2);
+    await cluster.lead(1);
+    const databases: string[] = [];
+    const monitor = cluster.sim.connect(1, {
+      reply: (reply) => void databases.push(...(/\d+(?= lua\])/.exec(String(plain(reply))) ?? [])),
+      closed: () => {},
+    })!;
+    monitor.send(Buffer.from('MONITOR\r\n'));
+    await cluster.pass(50);
+    for (const client of clients) {
+      await client.run(`EVAL ${tabs(`redis.call('SET', KEYS[1], 1)`)} 2 a b`);
+      await client.run(`EVAL ${tabs(`redis.call('GET', KEYS[1])`)} 1 a`);
+    }
+    await cluster.pass(50);
+    assert.deepEqual(databases, ['1', '1', '2', '2']);
   }));

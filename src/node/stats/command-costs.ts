@@ -185,10 +185,10 @@ export class CommandCosts {
     sampler: LoadSplitSampler,
   ): ScriptCallObserver {
     return {
-      onCall: (spec, argv) => {
+      onCall: (spec, argv, databaseId) => {
         if (!scope.isLeader()) return undefined;
         if (this.isSampling) sampler.addKeys(() => stateMachine.keys(argv));
-        return this.onScriptCall(spec, argv, scope.tableId ?? 0);
+        return this.onScriptCall(spec, argv, databaseId ?? scope.tableId ?? 0);
       },
     };
   }

@@ -47,6 +47,10 @@ export class TableSurroundings implements Surroundings {
     return databaseNumber(this.txn.table) !== undefined;
   }
 
+  get databaseId(): number {
+    return databaseNumber(this.txn.table) ?? this.tableId;
+  }
+
   /** A database that is being restored is left out until it is complete. */
   get databaseIds(): readonly number[] {
     const isUsable = ({ tableId, restoreId }: TableInfo): boolean =>

@@ -493,6 +493,8 @@ export interface Journal {
 export interface Surroundings {
   readonly tableId: number;
   readonly isNumbered: boolean;
+  /** The number of the database, or the id of a named table. */
+  readonly databaseId: number;
   /** All numbered databases in order, or only the command's table if that is a named one. */
   readonly databaseIds: readonly number[];
   /** Returns false if this node has yet to learn of the table. */
