@@ -299,3 +299,20 @@ test("MONITOR reports a script's calls in its own database", () =>
     await cluster.pass(50);
     assert.deepEqual(databases, ['1', '1', '2', '2']);
   }));
+
+/** Returns the memory that the variables of libraries take on machine 1. */
+async function stateBytes(cluster: ScriptedFailover): Promise<number> {
+  await cluster.pass(10);
+  return cluster.leaders[0]!.env.memory.list().find(({ name }) => name === 'library-state')?.usedBytes ?? 0;
+}
+
+test("a library's variables are in a memory account, whose limit evicts them", () =>
+  withScriptedFailover({}, async (cluster) => {
+    await cluster.lead(1);
+    const client = cluster.connect();
+    await client.run(COUNTER, `FCALL add 0 ${'x'.repeat(50_000)}`);
+    assert.ok((await stateBytes(cluster)) > 50_000);
+    cluster.leaders[0]!.env.memory.root.children.find(({ name }) => name === 'library-state')!.limitBytes = 1;
+    assert.deepEqual(await client.run('FCALL next 0', 'FCALL next 0'), [1, 1]);
+    assert.equal(await stateBytes(cluster), 0);
+  }));

@@ -49,6 +49,7 @@ export function limitAccounts(memory: MemoryTree, config: NodeConfig, limits: Me
   for (const account of [
     memory.scriptCache,
     memory.scriptTexts,
+    memory.libraryState,
     memory.pubsubBacklog,
     memory.pubsubDeliveries,
   ])

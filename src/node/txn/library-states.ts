@@ -1,14 +1,14 @@
 /** The variables of function libraries on this node (`scripting/library-state.ts`), from least to most recently changed. */
+import type { MemoryAccount } from '../../runtime/memory/account.js';
 import type { Journal, LibraryStateCell } from '../../slot/model/txn.js';
 
 type State = ReturnType<LibraryStateCell['get']>;
 
-/** A library whose state is evicted starts again from its initial values. */
-const BYTES_MAX = 32 << 20;
-
 export class LibraryStates {
   private readonly states = new Map<string, NonNullable<State>>();
-  private bytes = 0;
+
+  /** A library whose state is evicted from the account starts again from its initial values. */
+  constructor(private readonly account: MemoryAccount) {}
 
   cell(key: string, journal: Journal): LibraryStateCell {
     return {
@@ -25,13 +25,13 @@ export class LibraryStates {
   }
 
   private store(key: string, state: State): void {
-    this.bytes += (state?.bytes ?? 0) - (this.states.get(key)?.bytes ?? 0);
+    this.account.add((state?.bytes ?? 0) - (this.states.get(key)?.bytes ?? 0));
     this.states.delete(key);
     if (state !== undefined) this.states.set(key, state);
     for (const [oldest, { bytes }] of this.states) {
-      if (this.bytes <= BYTES_MAX) return;
+      if (!this.account.isOverLimit) return;
       this.states.delete(oldest);
-      this.bytes -= bytes;
+      this.account.add(-bytes);
     }
   }
 }

@@ -76,7 +76,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
   readonly fetchBytesMax: number;
   readonly proposalBytesMax: number;
   readonly fatal: (reason: unknown) => void;
-  readonly libraryStates = new LibraryStates();
+  readonly libraryStates: LibraryStates;
   private readonly queues = new Map<number, TxnQueue>();
   private readonly availability: SlotAvailability;
   private readonly recovery: PartRecovery;
@@ -95,6 +95,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     ({ env: this.env, replicas: this.replicas, fatal: this.fatal } = deps);
     this.fetchBytesMax = deps.settings.readBytesMax;
     this.proposalBytesMax = deps.settings.raft.proposalBytesMax;
+    this.libraryStates = new LibraryStates(this.env.memory.libraryState);
     this.availability = new SlotAvailability(this);
     this.recovery = new PartRecovery(this);
     this.twoPhase = deps.createTwoPhaseCommit(this);

@@ -4,6 +4,7 @@ import { MemoryAccount } from './account.js';
 const SCRIPTS_BYTES_MAX = 64 * 1024 * 1024;
 const SCRIPT_CACHE_BYTES_MAX = 64 * 1024 * 1024;
 const SCRIPT_TEXTS_BYTES_MAX = 16 * 1024 * 1024;
+const LIBRARY_STATE_BYTES_MAX = 32 * 1024 * 1024;
 const PUBSUB_BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface AccountStatus {
@@ -27,6 +28,7 @@ export class MemoryTree {
   readonly scripts = new MemoryAccount('scripts', this.root, SCRIPTS_BYTES_MAX);
   readonly scriptCache = new MemoryAccount('script-cache', this.root, SCRIPT_CACHE_BYTES_MAX);
   readonly scriptTexts = new MemoryAccount('script-texts', this.root, SCRIPT_TEXTS_BYTES_MAX);
+  readonly libraryState = new MemoryAccount('library-state', this.root, LIBRARY_STATE_BYTES_MAX);
 
   readonly searchCache = new MemoryAccount('search-cache', this.root);
   readonly searchBuffer = new MemoryAccount('search-buffer', this.root);
