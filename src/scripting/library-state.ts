@@ -10,8 +10,10 @@ import { STEPS_MAX } from './vm/limits.js';
 import { type LuaVm, REGISTRY, TYPE } from './vm/lua-vm.js';
 import type { MemoryImage } from './vm/memory-image.js';
 
-/** A call that leaves a larger heap resets the variables, because every later call would have to copy it twice. */
+/** A call that leaves a larger heap resets the variables, because every VM that runs a later call would have to grow as much. */
 const HEAP_BYTES_MAX = 16 << 20;
+/** A call that allocates more has its garbage collected. Lua would let later calls copy it until they had allocated as much. */
+const UNCOLLECTED_BYTES_MAX = 128 << 10;
 /** Variables beyond these limits count as changed. */
 const FINGERPRINT_LIMITS = { values: 4096, depth: 32, stringBytes: 4096 };
 
@@ -57,7 +59,8 @@ export class LibraryState {
     )
       return place.cell.set(undefined);
     vm.lua.lua_settop(vm.main, 0);
-    const image = sandbox.captureWithGarbage();
+    vm.setBudget(STEPS_MAX);
+    const image = sandbox.captureAfterRun(this.image.bytes + UNCOLLECTED_BYTES_MAX);
     const saved: SavedState = { code, loadId: place.loadId, image, bytes: image.bytes };
     place.cell.set(saved);
   }

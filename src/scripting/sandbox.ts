@@ -18,7 +18,7 @@ import { LuaVm, orFatal } from './vm/lua-vm.js';
 import { captureFullImage, captureSharedImage, type MemoryImage, restoreImage } from './vm/memory-image.js';
 import { Suspender } from './vm/suspender.js';
 
-const COLLECT_GARBAGE = 2;
+const [COLLECT_GARBAGE, COUNT_KIB] = [2, 3];
 
 export class Sandbox {
   readonly host: LuaHost;
@@ -61,12 +61,19 @@ export class Sandbox {
   /** Captures the VM's memory as an image that `reset` can restore. */
   captureImage(): MemoryImage {
     this.collectGarbage();
-    return this.captureWithGarbage();
+    return captureSharedImage(this.host.vm, this.baseImage);
   }
 
-  /** This is faster, and Lua collects the garbage later as it would in a VM that is never reset. */
-  captureWithGarbage(): MemoryImage {
-    return captureSharedImage(this.host.vm, this.baseImage);
+  /** Captures the memory after a run. Unless it exceeds `bytesMax`, Lua collects the garbage later, which is faster. */
+  captureAfterRun(bytesMax: number): MemoryImage {
+    const { vm } = this.host;
+    const usedBytes = (): number => vm.lua.lua_gc(vm.main, COUNT_KIB, 0) * 1024;
+    // Each cycle only halves the string table, so cycles continue while they free a tenth of the memory.
+    for (let before = usedBytes(); before > bytesMax; before = usedBytes()) {
+      this.collectGarbage();
+      if (usedBytes() > 0.9 * before) break;
+    }
+    return captureSharedImage(vm, this.baseImage, true);
   }
 
   private collectGarbage(): void {

@@ -316,3 +316,27 @@ test("a library's variables are in a memory account, whose limit evicts them", (
     assert.deepEqual(await client.run('FCALL next 0', 'FCALL next 0'), [1, 1]);
     assert.equal(await stateBytes(cluster), 0);
   }));
+
+test('later calls do not copy the memory that one call has needed for a moment', () =>
+  withScriptedFailover({}, async (cluster) => {
+    await cluster.lead(1);
+    const client = cluster.connect();
+    const code = library(
+      'report',
+      `local kept = {}
+      redis.register_function('report', function(keys, args)
+        local lines = {}
+        for i = 1, tonumber(args[1]) do lines[i] = 'row' .. i end
+        kept[#kept + 1] = lines[#lines]
+        return table.concat(kept, ',')
+      end)`,
+    );
+    await client.run(code);
+    const expected = [];
+    for (const rows of [1, 100_000, 2, 30_000, 500, 3]) {
+      expected.push(`row${rows}`);
+      assert.deepEqual(await client.run(`FCALL report 0 ${rows}`), [expected.join()]);
+      const bytes = await stateBytes(cluster);
+      assert.ok(bytes > 0 && bytes < 1 << 20, `${bytes} bytes after ${rows} rows`);
+    }
+  }));
