@@ -2,23 +2,26 @@
  * Manages the tables that an import writes to. A *table* is a Talus keyspace, comparable to a Redis database,
  * and `database` parameters name one. Each table is checked before its first write, and a non-empty table is
  * rejected unless `--merge` is set. Function libraries are global in Redis, so they are loaded into every
- * table.
+ * table. The numbered databases share theirs, so an import deletes only the libraries that it has loaded.
  */
+import { decodeDumpPayload } from '../../rdb/dump-payload.js';
+import { Input } from '../../rdb/input.js';
+import { readString } from '../../rdb/strings.js';
 import type { Env } from '../../runtime/env.js';
 import { plural } from '../../util/plural.js';
-import type { Argv } from '../client/command-encoding.js';
+import { type Argv, argToBuffer } from '../client/command-encoding.js';
 import { type CommandRunner, sendWithRetries } from '../client/command-runner.js';
 import { replyNumber } from '../client/reply-accessors.js';
 import { scanKeys } from '../client/scan-keys.js';
 import type { ImportTarget } from './import-target.js';
 
 const FUNCTIONS_KEPT_WARNING =
-  'functions deleted on the source are kept on the target: with --merge, imported functions cannot be distinguished from existing ones';
+  'functions deleted on the source are kept on the target: with --merge, they may have replaced existing ones';
 
 export class TargetTables {
   private readonly prepared = new Map<string, Promise<void>>();
-  /** All function changes so far, in order. They are replayed in tables that are prepared later. */
-  private readonly functionCommands: Argv[] = [];
+  /** The code of the imported libraries, by name. They are loaded into tables that are prepared later. */
+  private readonly libraries = new Map<string, Buffer>();
 
   constructor(
     private readonly runner: CommandRunner,
@@ -51,18 +54,19 @@ export class TargetTables {
    * (`batch-writer.ts`).
    */
   async changeFunctions(change: Argv): Promise<void> {
-    const removesAll = isFlush(change);
-    if (removesAll && this.mayMerge) this.report(FUNCTIONS_KEPT_WARNING);
-    else if (removesAll) this.functionCommands.length = 0;
-    const argv = removesAll && !this.mayMerge ? change : toIdempotentChange(change);
+    if (isFlush(change) && this.mayMerge) this.report(FUNCTIONS_KEPT_WARNING);
+    else if (isFlush(change))
+      for (const name of [...this.libraries.keys()]) await this.changeFunctions(['FUNCTION', 'DELETE', name]);
+    const argv = toIdempotentChange(change);
     if (argv === undefined) return;
-    this.functionCommands.push(argv);
+    if (String(argv[1]).toLowerCase() === 'delete') this.libraries.delete(String(argv[2]));
+    for (const code of loadedCode(argv)) this.libraries.set(libraryName(code), code);
     for (const database of this.prepared.keys()) await this.target.add({ database, argv });
   }
 
   /** Prepares a table to receive the function libraries if the source has no keys. */
   async prepareForFunctions(database: string): Promise<void> {
-    if (this.prepared.size === 0 && this.functionCommands.length > 0) await this.prepare(database);
+    if (this.prepared.size === 0 && this.libraries.size > 0) await this.prepare(database);
   }
 
   /**
@@ -95,7 +99,8 @@ export class TargetTables {
       throw new Error(
         `table ${database} already contains ${plural(keys, 'key')}: empty it, or use --merge to import into it anyway`,
       );
-    for (const argv of this.functionCommands) await this.target.add({ database, argv });
+    for (const code of this.libraries.values())
+      await this.target.add({ database, argv: ['FUNCTION', 'LOAD', 'REPLACE', code] });
   }
 }
 
@@ -119,4 +124,23 @@ function toIdempotentChange(argv: Argv): Argv | undefined {
     default:
       return argv;
   }
+}
+
+/** Returns the code of each library that the result of `toIdempotentChange` loads. */
+function loadedCode(argv: Argv): readonly Buffer[] {
+  if (argv[1] === 'LOAD') return [argToBuffer(argv[3]!)];
+  const payload = argv[1] === 'RESTORE' ? decodeDumpPayload(argToBuffer(argv[2]!)) : undefined;
+  if (payload === undefined) return [];
+  const input = new Input(payload.value);
+  const codes: Buffer[] = [];
+  while (input.remaining > 0) {
+    // Each library follows an opcode.
+    input.u8();
+    codes.push(readString(input));
+  }
+  return codes;
+}
+
+function libraryName(code: Buffer): string {
+  return /\bname=["']?(\w+)/i.exec(code.toString('latin1', 0, code.indexOf('\n')))?.[1] ?? '';
 }
