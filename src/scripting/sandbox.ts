@@ -2,8 +2,8 @@
  * The script sandbox: a Lua VM with the Redis environment, whose memory is reset before every run.
  *
  * The reset makes scripts deterministic. On every replica, a script sees the same globals, addresses, `pairs`
- * order and memory usage, regardless of what ran before it. Scripts therefore cannot affect each other, and
- * tables are read-only only for compatibility with Redis.
+ * order and memory usage, regardless of what ran before it. Only a library's own variables can carry over
+ * (`scripting/library-state.ts`), and tables are read-only only for compatibility with Redis.
  *
  * The reset restores a *memory image*, which is a snapshot of the VM's memory. The base image holds only the
  * environment. The image of a compiled script also holds its code, and shares unchanged pages with the base

@@ -58,17 +58,14 @@ function entryOf(spec: CommandSpec): string {
   return routing === undefined ? name : `${name} (${routing})`;
 }
 
-function routingOf({ policy, group, flags, routing }: CommandSpec): string | undefined {
+function routingOf({ policy, group, routing }: CommandSpec): string | undefined {
   switch (policy?.request) {
     case 'multi_shard':
       return undefined;
     case 'all_shards':
       return group === 'scripting' || routing === 'randomKey' ? 'all slots' : undefined;
     case 'special':
-      if (group === 'transactions') return undefined;
-      if (group !== 'scripting') return 'cursor';
-      // Every slot has all libraries, so one slot answers a read.
-      return flags.includes('write') ? 'all slots' : undefined;
+      return group === 'transactions' || group === 'scripting' ? undefined : 'cursor';
     case undefined:
       return undefined;
   }
