@@ -6,6 +6,7 @@ import { Node } from '../../src/node/node.js';
 import type { TopologyView } from '../../src/node/topology/topology-view.js';
 import { Slot } from '../../src/slot/slot.js';
 import { ASYNC_TABLE } from './async-workload.js';
+import { plain } from './failover-workload.js';
 import { PREVIOUS_LEVEL, raiseLevel } from './mixed-cluster.js';
 import { asyncTable, type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
 
@@ -242,4 +243,100 @@ test('concurrent calls never get the same value of a counter', () =>
     const values = new Set<unknown>();
     for (const client of clients) for (const value of await client.replies()) values.add(value);
     assert.equal(values.size, 300);
+  }));
+
+test("a library's variables survive a split, in both halves", () =>
+  withScriptedFailover({}, async (cluster) => {
+    const client = cluster.connect();
+    await cluster.lead(1);
+    assert.deepEqual(await client.run(COUNTER, 'FCALL next 0'), ['counter', 1]);
+    await cluster.setSlots('default', 2);
+    await cluster.lead(1);
+    for (const [at, key] of [...'abab'].entries())
+      assert.deepEqual(await client.run(`FCALL next 1 ${key}`), [at + 2]);
+  }));
+
+test("a run that has only guessed a key's value leaves nothing in large variables", () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.placeLeaders([1, 2]);
+    const client = cluster.connect();
+    const cache = library(
+      'cache',
+      `local values, padding = {}, {}
+      redis.register_function('pad', function() for i = 1, 90 do padding[i] = i .. string.rep('x', 100000) end end)
+      redis.register_function('cached', function(keys, args)
+        values[args[1]] = values[args[1]] or redis.call('GET', args[1]) or 'missing'
+        return values[args[1]]
+      end)`,
+    );
+    await client.run(cache, 'MSET a 1 b 2', 'FCALL pad 0');
+    // The second call fills the journal, and its key is on another node.
+    const replies = await client.run('MULTI', 'SET b 2', 'FCALL cached 0 b', 'FCALL cached 0 a', 'EXEC');
+    assert.deepEqual(replies.at(-1), ['OK', '2', '1']);
+  }));
+
+test("MONITOR reports a script's calls in its own database", () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    const { placement, scheduler } = cluster.sim;
+    // A database that has been dropped comes back with another table id.
+    await inDatabase(cluster, 2);
+    await scheduler.settle(placement.pm!.manager.dropTable('2'), 20_000_000, 'the drop');
+    await cluster.pass(500);
+    const clients = [await inDatabase(cluster, 1), await inDatabase(cluster, 2)];
+    await cluster.setSlots('1', 2);
+    await cluster.lead(1);
+    const databases: string[] = [];
+    const monitor = cluster.sim.connect(1, {
+      reply: (reply) => void databases.push(...(/\d+(?= lua\])/.exec(String(plain(reply))) ?? [])),
+      closed: () => {},
+    })!;
+    monitor.send(Buffer.from('MONITOR\r\n'));
+    await cluster.pass(50);
+    for (const client of clients) {
+      await client.run(`EVAL ${tabs(`redis.call('SET', KEYS[1], 1)`)} 2 a b`);
+      await client.run(`EVAL ${tabs(`redis.call('GET', KEYS[1])`)} 1 a`);
+    }
+    await cluster.pass(50);
+    assert.deepEqual(databases, ['1', '1', '2', '2']);
+  }));
+
+/** Returns the memory that the variables of libraries take on machine 1. */
+async function stateBytes(cluster: ScriptedFailover): Promise<number> {
+  await cluster.pass(10);
+  return cluster.leaders[0]!.env.memory.list().find(({ name }) => name === 'library-state')?.usedBytes ?? 0;
+}
+
+test("a library's variables are in a memory account, whose limit evicts them", () =>
+  withScriptedFailover({}, async (cluster) => {
+    await cluster.lead(1);
+    const client = cluster.connect();
+    await client.run(COUNTER, `FCALL add 0 ${'x'.repeat(50_000)}`);
+    assert.ok((await stateBytes(cluster)) > 50_000);
+    cluster.leaders[0]!.env.memory.root.children.find(({ name }) => name === 'library-state')!.limitBytes = 1;
+    assert.deepEqual(await client.run('FCALL next 0', 'FCALL next 0'), [1, 1]);
+    assert.equal(await stateBytes(cluster), 0);
+  }));
+
+test('later calls do not copy the memory that one call has needed for a moment', () =>
+  withScriptedFailover({}, async (cluster) => {
+    await cluster.lead(1);
+    const client = cluster.connect();
+    const code = library(
+      'report',
+      `local kept = {}
+      redis.register_function('report', function(keys, args)
+        local lines = {}
+        for i = 1, tonumber(args[1]) do lines[i] = 'row' .. i end
+        kept[#kept + 1] = lines[#lines]
+        return table.concat(kept, ',')
+      end)`,
+    );
+    await client.run(code);
+    const expected = [];
+    for (const rows of [1, 100_000, 2, 30_000, 500, 3]) {
+      expected.push(`row${rows}`);
+      assert.deepEqual(await client.run(`FCALL report 0 ${rows}`), [expected.join()]);
+      const bytes = await stateBytes(cluster);
+      assert.ok(bytes > 0 && bytes < 1 << 20, `${bytes} bytes after ${rows} rows`);
+    }
   }));
