@@ -18,9 +18,9 @@ const client = new Redis(`redis://${address}`, { protocol: 2 });
 client.on('error', () => {});
 after(() => client.disconnect());
 
-async function call(database: number, command: string): Promise<unknown> {
+async function call(database: number | string, command: string): Promise<unknown> {
   const [name, ...args] = command.split(' ');
-  await client.select(database);
+  await client.call('SELECT', database);
   return client.call(name!, ...args);
 }
 
@@ -50,7 +50,7 @@ test('a scan import copies the indexes, and reports one whose name is taken', as
   assert.match(String(await call(2, 'FT.INFO taken')), /type,TAG/);
 });
 
-function scanInto(table: number, source: string, ...flags: readonly string[]): Promise<Outcome> {
+function scanInto(table: number | string, source: string, ...flags: readonly string[]): Promise<Outcome> {
   const state = ['--state-dir', join(talus.dataDir, `scan-${table}`)];
   return runTalus(
     'import',
@@ -67,13 +67,13 @@ function scanInto(table: number, source: string, ...flags: readonly string[]): P
 
 /** Loads a library with one function, which returns `result`. */
 async function loadLibrary(
-  database: number,
+  database: number | string,
   name: string,
   functionName: string,
   result: number,
 ): Promise<void> {
   const code = `#!lua name=${name}\nredis.register_function('${functionName}', function() return ${result} end)`;
-  await client.select(database);
+  await client.call('SELECT', database);
   await client.call('FUNCTION', 'LOAD', 'REPLACE', code);
 }
 
@@ -95,42 +95,46 @@ test('a repeated scan import updates and drops the indexes that it created, and 
 });
 
 test('a repeated scan import updates and deletes the libraries that it created, and no others', async () => {
+  // A numbered database would share its libraries with the source.
+  await talus.talusOutput('table', 'create', 'target');
   for (const name of ['first', 'second', 'renamed', 'deleted', 'existing', 'replaced'])
     await loadLibrary(6, name, name, 1);
-  for (const name of ['existing', 'unrelated']) await loadLibrary(7, name, name, 1);
-  assert.equal((await scanInto(7, `${address}/6`, '--copy-only')).code, 0);
+  for (const name of ['existing', 'unrelated']) await loadLibrary('target', name, name, 1);
+  assert.equal((await scanInto('target', `${address}/6`, '--copy-only')).code, 0);
   await call(6, 'FUNCTION FLUSH');
   // Each of these functions has moved to another library.
   await loadLibrary(6, 'first', 'second', 2);
   await loadLibrary(6, 'second', 'first', 2);
   await loadLibrary(6, 'added', 'renamed', 2);
-  await loadLibrary(7, 'replaced', 'replaced', 3);
-  const { code, stderr } = await scanInto(7, `${address}/6`);
+  await loadLibrary('target', 'replaced', 'replaced', 3);
+  const { code, stderr } = await scanInto('target', `${address}/6`);
   assert.equal(code, 0, stderr);
   const results = { first: 2, second: 2, renamed: 2, existing: 1, unrelated: 1, replaced: 3 };
   for (const [name, result] of Object.entries(results))
-    assert.equal(await call(7, `FCALL ${name} 0`), result, name);
-  await assert.rejects(call(7, 'FCALL deleted 0'), /Function not found/);
+    assert.equal(await call('target', `FCALL ${name} 0`), result, name);
+  await assert.rejects(call('target', 'FCALL deleted 0'), /Function not found/);
 });
 
 test('a scan import fails, and can be resumed, if it cannot check what it created against the source', async () => {
+  await talus.talusOutput('table', 'create', 'checked');
+  await call(8, 'FUNCTION FLUSH');
   await call(8, 'FT.CREATE docs SCHEMA n TAG');
   await loadLibrary(8, 'lib', 'f', 1);
   await call(8, 'ACL SETUSER reader on >secret ~* +@all');
   const source = `reader:secret@${address}/8`;
-  assert.equal((await scanInto(9, source, '--copy-only')).code, 0);
+  assert.equal((await scanInto('checked', source, '--copy-only')).code, 0);
   for (const command of ['ft._list', 'ft.info', 'function|list']) {
     await call(8, `ACL SETUSER reader +@all -${command}`);
-    const { code, stderr } = await scanInto(9, source);
+    const { code, stderr } = await scanInto('checked', source);
     assert.equal(code, 1, stderr);
     assert.match(stderr, /may be outdated.*NOPERM.*run the same command again/);
   }
-  assert.deepEqual([await call(9, 'FT._LIST'), await call(9, 'FCALL f 0')], [['docs'], 1]);
+  assert.deepEqual([await call('checked', 'FT._LIST'), await call('checked', 'FCALL f 0')], [['docs'], 1]);
   await call(8, 'ACL SETUSER reader +@all');
   await call(8, 'FT.DROPINDEX docs');
   await call(8, 'FUNCTION FLUSH');
-  assert.equal((await scanInto(9, source)).code, 0);
-  assert.deepEqual([await call(9, 'FT._LIST'), await call(9, 'FUNCTION LIST')], [[], []]);
+  assert.equal((await scanInto('checked', source)).code, 0);
+  assert.deepEqual([await call('checked', 'FT._LIST'), await call('checked', 'FUNCTION LIST')], [[], []]);
 });
 
 /** Encodes nested lists as RESP2, with the simple strings that RediSearch uses. */
