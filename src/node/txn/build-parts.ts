@@ -40,7 +40,7 @@ export function buildChanges(
     for (const [groupId, { records, generations, effects }] of divided[at]!) {
       const writeSet = encodeWriteSet({ records, generations, dropsIndexes }, bytesMax);
       if (writeSet === undefined) return undefined;
-      // An only part takes effect at once, and locks nothing.
+      // A transaction in one slot takes effect at once, so it needs no locks.
       const readKeys = groupIds.size === 1 && logsEffects ? [] : unchangedReads(txn, groupId);
       all.set(groupId, { timeMs, clears, writeSet, effects, readKeys, internals, notices: [] });
     }

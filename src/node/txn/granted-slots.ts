@@ -51,8 +51,8 @@ export class GrantedSlots implements Participants {
   /** The keys that have been fetched together with a grant. */
   private readonly sentKeys = new Set<DeclaredKeys>();
   /**
-   * The slots on other nodes that have answered a request of the attempt in its present extent. The set is replaced
-   * whenever the attempt gets another grant or more requests.
+   * The remote slots that need no further confirmation, because they have answered a fetch that was sent after the
+   * attempt's last grant and last request. The set is replaced, not cleared, so that a fetch in flight adds to the old one.
    */
   private confirmed = new Set<RemoteParticipant>();
   private readonly budget: FetchBudget;
