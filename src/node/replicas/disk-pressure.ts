@@ -9,9 +9,10 @@
  *   move away (`node/disk/disk-monitor.ts`).
  * - `DISK_LOW`: commands that need more space are rejected. Commands that free space still run, until only
  *   the reserved space is left.
- * - `DISK_CRITICAL` and `DISK_FULL`: all writes are rejected. Reads still work.
+ * - `DISK_CRITICAL` and `DISK_FULL`: all writes are rejected. Reads still work. So that no key stays locked, the
+ *   transactions that have logged parts may use the reserved space to finish, on leaders and followers.
  *
- * A leader whose own disk is down to the reserved space rejects all writes regardless. A follower with a full
+ * A leader whose own disk is down to the reserved space rejects client writes regardless. A follower with a full
  * disk does not block its group: it stops accepting entries with client commands, as if it were lagging, and
  * the leader sends it none until it reports free space. Entries without client commands (a new leader's first
  * entry, membership changes and clock updates) may use the reserved space. Otherwise a group whose disks are
@@ -27,10 +28,11 @@ import { quorumValue } from '../../raft/quorum.js';
 import type { RaftStatus } from '../../raft/ready.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import { checksOwnSpace } from '../../slot/model/call-flags.js';
-import { ENTRY_HEADER_BYTES_MAX } from '../../slot/model/log-entry.js';
+import { decodeEntry, ENTRY_HEADER_BYTES_MAX } from '../../slot/model/log-entry.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
 import { DISK_CRITICAL, DISK_FULL, DISK_LOW, DISK_OK, type DiskState } from '../../storage/disk-space.js';
+import { FormatError } from '../../util/bytes.js';
 
 /**
  * The messages that a follower accepts while its disk is full. They either need no reply, or need nothing
@@ -46,6 +48,9 @@ const ACCEPTED_WHEN_FULL: ReadonlySet<Message['kind']> = new Set([
   'voteReply',
   'wake',
 ]);
+
+/** A larger entry is not decoded to find out whether it only resolves parts. */
+const RESOLUTION_ENTRY_BYTES_MAX = 16 * 1024;
 
 export class DiskPressure {
   localSpace: DiskState = DISK_OK;
@@ -83,8 +88,9 @@ export class DiskPressure {
    */
   rejects(leader: { readonly status: Pick<RaftStatus, 'configuration'> }, body: RequestBody): boolean {
     if (this.areAllOk) return false;
-    if (this.localSpace >= DISK_CRITICAL) return true;
     const space = -quorumValue(leader.status.configuration, (member) => -this.spaceOf(nodeIdOf(member)));
+    if (resolvesPart(body)) return this.localSpace === DISK_FULL || space === DISK_FULL;
+    if (this.localSpace >= DISK_CRITICAL) return true;
     if (space < DISK_LOW) return false;
     if (space >= DISK_CRITICAL) return true;
     if (body.kind !== 'step') return !checksOwnSpace(body) && body.commands.some(mayNeedSpace);
@@ -110,7 +116,18 @@ export class DiskPressure {
   }
 }
 
-/** True for every entry without client commands, and for one whose commands take only a few bytes. */
+/** True for every entry without client commands, and for one that takes only a few bytes or only resolves parts. */
 function needsLittleSpace({ kind, data }: Entry): boolean {
-  return kind !== 'command' || data.length <= ENTRY_HEADER_BYTES_MAX;
+  if (kind !== 'command' || data.length <= ENTRY_HEADER_BYTES_MAX) return true;
+  try {
+    return data.length <= RESOLUTION_ENTRY_BYTES_MAX && decodeEntry(data).bodies.every(resolvesPart);
+  } catch (error) {
+    // Applying the entry reports this.
+    if (error instanceof FormatError) return false;
+    throw error;
+  }
+}
+
+function resolvesPart(body: RequestBody): boolean {
+  return body.kind === 'step' && (body.command.kind === 'resolve' || body.command.kind === 'inquire');
 }
