@@ -27,7 +27,7 @@ export interface Write {
 
 /**
  * With 64 writers, each writer's hash slots fall within a single shard of any table that has 1, 2, 4, ... or
- * 64 shards. Its batches then need no two-phase commit.
+ * 64 shards. Its batches then need no cross-slot transaction.
  */
 const WRITERS = 64;
 export const MARKER_PREFIX = 'talus:import:';

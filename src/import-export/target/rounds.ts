@@ -3,7 +3,7 @@
  * *writer* is a connection to the Talus cluster that handles one range of Redis hash slots.
  *
  * Only commands on the same keys have to stay in order. A command whose keys all belong to one writer is sent
- * by that writer. A command with keys of several writers may need a two-phase commit across shards, which is
+ * by that writer. A command with keys of several writers may need a transaction across shards, which is
  * much more expensive. Only the commands that share keys with it take the same path, and all others run in
  * parallel.
  */
