@@ -18,7 +18,7 @@ import { ReplyWriter } from '../../src/resp/writer.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
-import { encodeEntry } from '../../src/slot/model/log-entry.js';
+import { decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
 import { LoadProgress } from '../../src/slot/state/scan/scan-index-loader.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { ReadView } from '../../src/slot/state/view.js';
@@ -114,7 +114,7 @@ export class TalusMeter implements CpuMeter {
   }
 
   private apply(entry: Buffer): readonly Reply[] {
-    const execution = new EntryExecution<Reply>(this.state, stateMachine, entry, ++this.index);
+    const execution = new EntryExecution<Reply>(this.state, stateMachine, decodeEntry(entry), ++this.index);
     for (let needs = execution.resume(); needs !== undefined; needs = execution.resume())
       if (needs.length > 0) execution.progress.announcedEntries = Number.POSITIVE_INFINITY;
     return execution.replies[0]!;

@@ -30,7 +30,7 @@ import {
   type BlockedClientsDeps,
 } from './blocked/blocked-clients.js';
 import { checksOwnSpace, type SpaceShortage, withShortage } from './model/call-flags.js';
-import type { GrantCommand, InternalCommand } from './model/internal-commands.js';
+import type { GrantCommand, InternalCommand, ResolveCommand } from './model/internal-commands.js';
 import { toKeyName } from './model/key-encoding.js';
 import { containsKey, type Interval } from './model/position.js';
 import {
@@ -85,7 +85,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   execute(request: SlotRequest<R>, expectedTerm: number): void {
     const reason = this.rejectionReason(request, expectedTerm);
     if (reason !== undefined) return request.done({ kind: 'rejected', reason });
-    if (request.body.kind === 'step' && this.tryGrantCommand(request, request.body.command)) return;
+    if (request.body.kind === 'step' && this.tryTxnCommand(request, request.body.command)) return;
     if (request.kind === 'write') {
       const shortage = this.spaceShortage(request.body);
       const flagged = shortage && this.flagScript(request, shortage);
@@ -105,39 +105,60 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     else this.enqueue(request);
   }
 
-  /** Runs a command that concerns the grant and needs no log entry. Returns false for any other. */
-  private tryGrantCommand(request: SlotRequest<R>, command: InternalCommand): boolean {
+  /** Runs a transaction's command that need not wait for a log entry. Returns false for any other. */
+  private tryTxnCommand(request: SlotRequest<R>, command: InternalCommand): boolean {
     const { grants } = this.lockQueue;
+    if (command.kind === 'resolve') return this.tryResolve(request, command);
     if (command.kind === 'grant') this.requestGrant(request, command);
-    else if (command.kind === 'release') grants.release(command.txnId);
-    else if (command.kind === 'track') this.trackKeys(command.nodeId, command.keys);
-    else return false;
-    if (command.kind !== 'grant') request.done({ kind: 'done', replies: [this.slot.stateMachine.okReply!] });
+    else if (command.kind === 'release' && request.kind === 'read')
+      this.confirmAndRelease(request, command.txnId);
+    else {
+      if (command.kind === 'release') grants.release(command.txnId);
+      else if (command.kind === 'track') this.trackKeys(command.nodeId, command.keys);
+      else return false;
+      request.done({ kind: 'done', replies: [this.slot.stateMachine.okReply!] });
+    }
     return true;
   }
 
+  private tryResolve(request: SlotRequest<R>, command: ResolveCommand): boolean {
+    const { trackedKeys } = this.slot.state.watches;
+    const { writer } = trackedKeys;
+    trackedKeys.writer = request.writer ?? request;
+    const replies = this.slot.earlyResolution.tryApply(request.body, command);
+    trackedKeys.writer = writer;
+    if (replies !== undefined) request.done({ kind: 'done', replies });
+    return replies !== undefined;
+  }
+
   private requestGrant(request: SlotRequest<R>, command: GrantCommand): void {
-    const { session, expectedRange, from, deadlineMs } = request;
-    const { txnId, heads, keys } = command;
-    const fetch = internalBatch({ kind: 'fetch', txnId, heads, keys, pages: [] });
-    const done: SlotRequest<R>['done'] = (outcome) => request.done(outcome);
+    const { expectedRange, from, deadlineMs } = request;
     this.lockQueue.grants.request({
       ...command,
       expectedRange,
       from,
       deadlineMs,
       done: (reason) => {
-        if (reason !== undefined) return done({ kind: 'rejected', reason });
-        this.readWhenReady({
-          session,
-          kind: 'read',
-          allowFollowerRead: false,
-          body: fetch,
-          deadlineMs,
-          done,
-        });
+        if (reason !== undefined) request.done({ kind: 'rejected', reason });
+        else this.fetch(request, command, (outcome) => request.done(outcome));
       },
     });
+  }
+
+  private confirmAndRelease(request: SlotRequest<R>, txnId: string): void {
+    this.fetch(request, { txnId, heads: [], keys: [] }, (outcome) => {
+      request.done(outcome);
+      this.lockQueue.grants.release(txnId);
+    });
+  }
+
+  private fetch(
+    { session, deadlineMs }: SlotRequest<R>,
+    { txnId, heads, keys }: Pick<GrantCommand, 'txnId' | 'heads' | 'keys'>,
+    done: SlotRequest<R>['done'],
+  ): void {
+    const body = internalBatch({ kind: 'fetch', txnId, heads, keys, pages: [] });
+    this.readWhenReady({ session, kind: 'read', allowFollowerRead: false, body, deadlineMs, done });
   }
 
   get queuedCount(): number {

@@ -12,6 +12,7 @@ import { Admission } from './admission.js';
 import type { ApplyListener, LogPosition } from './apply/applier.js';
 import type { EntryExecution, ExecutionHooks } from './apply/entry-execution.js';
 import { ClockCorrection, type ClockCorrectionSlot } from './clock-correction.js';
+import { isEncodedVerbatim } from './model/request-body-codec.js';
 import { ANY_KEY } from './model/txn.js';
 import { Proposals } from './requests/proposals.js';
 import type { RequestTracker } from './requests/request-tracker.js';
@@ -107,13 +108,16 @@ export class Serving<R> implements ApplyListener<R> {
    * other entry.
    */
   hooksFor(entry: BinlogEntry, isCommitted: boolean): ExecutionHooks<R> | undefined {
-    const writes = this.requests.writesOf(entry);
-    if (writes === undefined) return undefined;
+    const own = this.requests.ownEntry(entry);
+    if (own === undefined) return undefined;
+    const { writes, proposed } = own;
     for (const { request } of writes) request.trace?.onApplying();
     return {
-      proposed: writes.map(({ request }) => request.body),
+      proposed: proposed.bodies.every(isEncodedVerbatim) ? proposed : undefined,
       beforeBody: (execution, bodyIndex) => {
-        const write = writes[bodyIndex]!;
+        const write = writes[bodyIndex];
+        // A resolution that was applied early has no request.
+        if (write === undefined) return;
         execution.writer = write.request.session;
         this.slot.state.watches.trackedKeys.writer = write.request.writer ?? write.request;
         if (write.sessionOrder.pendingReadCount > 0)
@@ -132,7 +136,7 @@ export class Serving<R> implements ApplyListener<R> {
     const { index, term } = entry;
     const shouldPublish =
       execution !== undefined && execution.notices.length > 0 && this.isPublisherOf(entry);
-    this.admission.lockQueue.grants.revoke();
+    if (this.slot.earlyResolution.lastChangeAt(index) === index) this.admission.lockQueue.grants.revoke();
     // Send the replies first, because a client expects them before any messages about its own changes.
     this.requests.onApplied(index, term, execution?.replies ?? []);
     if (this.admission.lockQueue.size > 0) this.admission.lockQueue.recheck();
@@ -142,6 +146,14 @@ export class Serving<R> implements ApplyListener<R> {
     if (!shouldPublish) return;
     this.publishedIndex = index;
     this.channels.publish(this.slot.descriptor.groupId, execution.notices, { index, term });
+  }
+
+  /** Called when a resolution has been applied ahead of the log. Usually, nothing is waiting for it. */
+  onAppliedAhead(): void {
+    const { lockQueue, blocked } = this.admission;
+    lockQueue.recheck();
+    this.sendInvalidations();
+    if (lockQueue.grants.blocksWrites || blocked !== undefined || this.hasWaitingClients) this.slot.wake();
   }
 
   keyspaceEventsEnabled(entry: LogPosition): boolean {

@@ -11,7 +11,7 @@ import type { Binlog, BinlogEntry } from '../storage/binlog/binlog.js';
 import type { Engine } from '../storage/engine/engine.js';
 import type { LogPosition } from './apply/applier.js';
 import type { EntryExecution } from './apply/entry-execution.js';
-import type { AsyncEvent } from './async/early-apply.js';
+import type { WritesLostEvent } from './async/early-apply.js';
 import type { BlockedClientNotifier } from './blocked/blocked-clients.js';
 import type { Checkpointer } from './checkpoint/checkpointer.js';
 import type { ClusterTime } from './model/cluster-time.js';
@@ -105,7 +105,13 @@ export interface SlotStorage<S> {
   readonly engine: Engine;
   readonly checkpointer: Pick<
     Checkpointer,
-    'shouldStallWrites' | 'writePressure' | 'isNearlyFull' | 'isUncommittedFull' | 'exclusive' | 'runRound'
+    | 'shouldStallWrites'
+    | 'writePressure'
+    | 'isNearlyFull'
+    | 'isUncommittedFull'
+    | 'isAboutToFreeze'
+    | 'exclusive'
+    | 'runRound'
   >;
   /** `rejects` returns true if the disks of the slot's Raft group are too full for this write. */
   readonly pressure: { rejects(slot: S, body: RequestBody): boolean };
@@ -167,7 +173,9 @@ export type SlotEvent =
    * With asynchronous replication it may not be committed yet.
    */
   | { readonly kind: 'digestDue'; readonly step: DigestStep }
-  | AsyncEvent
+  | WritesLostEvent
+  /** The state has been rolled back to the last checkpoint. */
+  | { readonly kind: 'rolledBack' }
   /** A read has met corrupt data. The replica can continue without it. */
   | { readonly kind: 'unreadable'; readonly error: Error }
   /** The replica cannot continue, because its data is corrupt or a disk has failed. */

@@ -34,8 +34,9 @@ import type { BinlogEntry, RecoveredReplica } from '../storage/binlog/binlog.js'
 import { invariant } from '../util/assert.js';
 import { pushAll } from '../util/lists.js';
 import type { Admission } from './admission.js';
-import { Applier, type ApplierDeps } from './apply/applier.js';
+import { Applier, type ApplierDeps, type LogPosition } from './apply/applier.js';
 import type { EntryExecution } from './apply/entry-execution.js';
+import { Rollback, type RollbackDeps } from './apply/rollback.js';
 import { EarlyApply, type EarlyApplyDeps } from './async/early-apply.js';
 import { recordsToPersist, type SaveBatch } from './async/save-batch.js';
 import { campaignRank } from './campaign-order.js';
@@ -75,6 +76,7 @@ import { Loader, type LoaderDeps } from './state/pool/loader.js';
 import { countRemovals } from './state/pool/pool-stats.js';
 import type { StateMeta } from './state/record-codec.js';
 import type { SlotState } from './state/slot-state.js';
+import { EarlyResolution, type ResolvingSlot } from './txn/early-resolution.js';
 
 export type { SlotDeps, SlotSettings };
 
@@ -83,7 +85,15 @@ export type { SlotDeps, SlotSettings };
  * interfaces that it implements.
  */
 export class Slot<R>
-  implements ServedSlot<R>, ApplierDeps<R>, LoaderDeps, InstallerDeps, EarlyApplyDeps, SplitMergeSlot<R>
+  implements
+    ServedSlot<R>,
+    ApplierDeps<R>,
+    LoaderDeps,
+    InstallerDeps,
+    EarlyApplyDeps,
+    RollbackDeps,
+    ResolvingSlot<R>,
+    SplitMergeSlot<R>
 {
   readonly env: Env;
   readonly stateMachine: StateMachine<R>;
@@ -106,6 +116,8 @@ export class Slot<R>
   readonly installer: SnapshotInstaller;
   /** Applies entries before they are committed. Set only for async groups. */
   private readonly earlyApply: EarlyApply | undefined;
+  readonly earlyResolution: EarlyResolution<R> = new EarlyResolution(this);
+  private readonly rollback = new Rollback(this);
   readonly logRetention: LogRetention;
   private readonly logMemory: Reservation;
   private readonly tailExpiry: TailExpiry;
@@ -278,6 +290,7 @@ export class Slot<R>
 
   transferLeadershipTo(nodeId: number): boolean {
     const target = this.raft.status.configuration.voters.find((member) => nodeIdOf(member) === nodeId);
+    this.earlyResolution.logAlone();
     const started = target !== undefined && this.raft.transferLeadership(target, this.now());
     this.wake();
     return started;
@@ -294,6 +307,7 @@ export class Slot<R>
    * progress; the caller retries later.
    */
   proposeConfiguration(change: ConfigurationChange): ConfigurationResult {
+    this.earlyResolution.logAlone();
     const result = this.raft.proposeConfiguration(change, this.now());
     this.wake();
     return result;
@@ -329,8 +343,11 @@ export class Slot<R>
       this.processReady(ready, batch);
       mustAckFirst ||= this.hasEntriesToAck(ready);
     }
-    this.earlyApply?.rollBackIfTruncated();
-    if (!mustAckFirst && !this.earlyApply?.isRollingBack) this.applier.applyAvailable();
+    if (this.earlyApply?.isOverruled || this.earlyResolution.isOverruled) {
+      this.rollback.start();
+      this.earlyResolution.clear();
+    }
+    if (!mustAckFirst && !this.rollback.isRunning) this.applier.applyAvailable();
     this.earlyApply?.resolveLostWrites();
     if (this.maySplitOrMerge) this.splitMerge.afterApply();
     if (this.installer.isPending) this.installer.advance(batch.records, batch.afterSave);
@@ -343,12 +360,16 @@ export class Slot<R>
    * Freezes the state for a checkpoint. Returns undefined if the checkpoint must wait or nothing has changed.
    */
   freeze(): ReturnType<Freezer['freeze']> {
-    if (this.isClosed || this.installer.isMemoryOutdated || this.earlyApply?.isRollingBack) return undefined;
-    const freeze = this.freezer.freeze(this.durableIndex);
+    if (this.isClosed || this.installer.isMemoryOutdated || this.rollback.isRunning) return undefined;
+    const freeze = this.freezer.freeze(this.durableIndex, this.earlyResolution.isAhead);
     // The log may be compactable even without a checkpoint: the slot's share of the retained log may have
     // shrunk, or a follower may no longer need it.
     if (freeze === undefined) this.compactLog();
     return freeze;
+  }
+
+  get isAboutToBeFreezable(): boolean {
+    return this.earlyResolution.isAhead && this.isLeader;
   }
 
   /**
@@ -412,6 +433,7 @@ export class Slot<R>
     this.isClosed = true;
     this.installer.close();
     this.serving.close();
+    this.earlyResolution.close();
     this.loader.close();
     this.logMemory.release();
   }
@@ -439,7 +461,18 @@ export class Slot<R>
    */
   mustWaitToApply(): boolean {
     if (this.installer.isPending || (this.maySplitOrMerge && this.state.ownership.needsHandover)) return true;
-    return this.disks.checkpointer.shouldStallWrites(this);
+    // A stall ends with a checkpoint, which needs the next entry.
+    return !this.earlyResolution.isAhead && this.disks.checkpointer.shouldStallWrites(this);
+  }
+
+  mayApplyAhead(): boolean {
+    if (!this.isLeaderUpToDate || !this.splitMerge.isStable || this.splitMerge.blocksWrites) return false;
+    return !this.disks.checkpointer.isAboutToFreeze(this) && !this.mustWaitToApply();
+  }
+
+  onAppliedAhead(position: LogPosition, execution: EntryExecution<R>): void {
+    this.outcomes?.onApplied(position, execution, this.descriptor.groupId);
+    this.serving.onAppliedAhead();
   }
 
   writePressure(unappliedBytes: number): number {
@@ -592,6 +625,7 @@ export class Slot<R>
   }
 
   onEntryApplied(entry: BinlogEntry, execution: EntryExecution<R> | undefined): void {
+    this.earlyResolution.clear();
     if (execution !== undefined) this.serving.clockCorrection.onEntryApplied(execution.entry);
     if (execution !== undefined && this.isLeader) countRemovals(this.shared.stats, execution);
     if (execution?.hasSkippedCommand) {
@@ -620,12 +654,8 @@ export class Slot<R>
    * entry. On a follower they also require that every applied entry is committed.
    */
   mayRead(): boolean {
-    const { applier, earlyApply } = this;
-    if (
-      applier.isMidEntry ||
-      earlyApply?.isRollingBack ||
-      (this.maySplitOrMerge && this.splitMerge.blocksReads)
-    )
+    const { applier, rollback } = this;
+    if (applier.isMidEntry || rollback.isRunning || (this.maySplitOrMerge && this.splitMerge.blocksReads))
       return false;
     return !applier.hasUncommitted || this.isLeader;
   }
@@ -650,6 +680,8 @@ export class Slot<R>
       index,
     });
     this.earlyApply?.onSnapshot({ index, term });
+    this.rollback.cancel();
+    this.earlyResolution.clear();
     this.freezer.drop();
     this.state.replace(stateId, meta.keys, resident);
     if (meta.timeMs < this.clock.lastStampMs) this.clock.stepBack(meta.timeMs);

@@ -26,7 +26,7 @@ import { stateMachine } from '../../src/scripting/state-machine.js';
 import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import type { InternalCommand } from '../../src/slot/model/internal-commands.js';
 import { keyInState, rowName } from '../../src/slot/model/key-encoding.js';
-import { encodeEntry } from '../../src/slot/model/log-entry.js';
+import { decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
 import { encodeRows } from '../../src/slot/state/buffer/layer.js';
 import { Loader } from '../../src/slot/state/pool/loader.js';
 import type { PageId } from '../../src/slot/state/pool/page-pool.js';
@@ -145,7 +145,7 @@ export class ColdSlot {
 
   async apply(entry: Buffer): Promise<readonly Reply[]> {
     const { loader } = this;
-    const execution = new EntryExecution(this.state, this.machine, entry, ++this.index);
+    const execution = new EntryExecution(this.state, this.machine, decodeEntry(entry), ++this.index);
     for (let needs = execution.resume(loader); needs !== undefined; needs = execution.resume(loader)) {
       if (needs.length > 0) assert.ifError(await loader.load(needs, execution.progress, execution));
       await yieldToEventLoop(this.env);

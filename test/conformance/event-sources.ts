@@ -12,7 +12,7 @@ import { ReplyDecoder } from '../../src/resp/decoder.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
-import { encodeEntry } from '../../src/slot/model/log-entry.js';
+import { decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
 import type { KeyEvent } from '../../src/slot/model/txn.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
@@ -51,7 +51,7 @@ export class SlotEvents {
     const run = new EntryExecution(
       this.state,
       stateMachine,
-      data,
+      decodeEntry(data),
       ++this.index,
       undefined,
       undefined,

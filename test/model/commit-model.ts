@@ -1,6 +1,6 @@
 /**
  * An explicit-state model of a commit in one round, with locks in the leaders' memory. It is the specification of
- * the protocol that is to replace two-phase commit (docs/internals/transactions.md).
+ * the protocol (docs/internals/transactions.md).
  *
  * 1. A transaction locks and reads its keys at their leaders. Each grant has an ID, and ends with the leader's term.
  *    A leader may revoke it at any time.
@@ -10,7 +10,7 @@
  * 4. Anyone may ask a slot for its part. If the slot has none, its leader revokes the grant and commits its log
  *    before it says so, which aborts the transaction. That rejection needs no record, because no grant is repeated.
  * 5. A slot remembers a commit until all others have resolved their parts. The next transaction may lock a key as
- *    soon as the resolution is in the leader's log, because its own part follows the resolution.
+ *    soon as the leader has the resolution, which an election may lose, because its own part follows the resolution.
  *
  * Each slot has one key, whose value is the list of its writers. Raft is reduced to its guarantees: an election keeps
  * any prefix of the uncommitted entries, and the deposed leader goes on answering from its old state. A request may
@@ -29,6 +29,7 @@ export const FLAWS = [
   'a rejection ignores the uncommitted entries',
   'a deposed leader refuses',
   'a commit is forgotten at once',
+  'a commit is forgotten before the other resolutions are committed',
   'the reply precedes a part',
 ] as const;
 
@@ -211,12 +212,15 @@ class CommitModel {
       if (this.hasAllParts(txn, t)) yield log('commit');
       if (txn.isRefused) yield log('abort');
     }
-    if (
-      slot.parts[t] === 'committed' &&
-      !isWaiting &&
-      (!isUnresolved || this.flaw === 'a commit is forgotten at once')
-    )
-      yield log('forget');
+    const isResolvedByLeaders = slots.every(
+      ({ parts, uncommitted }) => parts[t] !== 'unresolved' || uncommitted.some((entry) => entry[1] === t),
+    );
+    const mayForget =
+      !isUnresolved ||
+      this.flaw === 'a commit is forgotten at once' ||
+      (this.flaw === 'a commit is forgotten before the other resolutions are committed' &&
+        isResolvedByLeaders);
+    if (slot.parts[t] === 'committed' && !isWaiting && mayForget) yield log('forget');
     // A later rejection would find no part to abort.
     if (!isUnresolved || txn.isRefused) return;
     if (this.flaw === 'a deposed leader refuses' && slot.deposed?.parts[t] === 'none')

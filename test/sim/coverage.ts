@@ -53,6 +53,7 @@ export const RARE_PATHS = [
   'quiesced follower received pre-vote',
   'voter suspects its leader',
   'async replica rolled back',
+  'early resolution rolled back',
   'checkpoint waited for its commit',
   'acknowledged async writes lost',
   'lost async writes reported',

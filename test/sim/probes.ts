@@ -23,7 +23,7 @@ import type { MergePlan } from '../../src/search/writer/merge-policy.js';
 import { SegmentSet } from '../../src/search/writer/segment-set.js';
 import { Admission } from '../../src/slot/admission.js';
 import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
-import { EarlyApply } from '../../src/slot/async/early-apply.js';
+import { Rollback } from '../../src/slot/apply/rollback.js';
 import { Freezer } from '../../src/slot/checkpoint/freezer.js';
 import type { RequestBody } from '../../src/slot/model/request-body.js';
 import type { PendingRequest } from '../../src/slot/requests/pending-request.js';
@@ -164,8 +164,9 @@ around(Slot.prototype, 'loadEntries', (_slot, _args, call) => {
   return call();
 });
 
-around(EarlyApply.prototype, 'restoreCheckpoint', (_ahead, _args, call) => {
-  cover('async replica rolled back');
+around(Rollback.prototype, 'restoreCheckpoint', (rollback: Rollback, _args, call) => {
+  const { isAsync } = (rollback['deps'] as Slot<unknown>).descriptor;
+  cover(isAsync ? 'async replica rolled back' : 'early resolution rolled back');
   return call();
 });
 

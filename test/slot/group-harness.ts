@@ -427,6 +427,7 @@ function withGauges(
   return {
     checkpointer: {
       runRound: async () => {},
+      isAboutToFreeze: (slot) => checkpointer.isAboutToFreeze(slot),
       writePressure: () => gauges.writePressure(),
       isNearlyFull: () => gauges.isNearlyFull === true,
       shouldStallWrites: () => gauges.applyHeld,

@@ -17,6 +17,7 @@ function loggedCommands(change: Partial<KeyOwnership>): string[] {
     raft: { term: 1, propose: (data: Buffer) => ({ kind: 'accepted', index: entries.push(data) }) },
     clock: { lastStampMs: 0 },
     state: { ownership },
+    earlyResolution: { logAlone: () => {} },
   };
   const proposals = new Proposals(slot as never, undefined as never);
   proposals.proposeClockEntry(1);

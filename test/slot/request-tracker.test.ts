@@ -43,11 +43,10 @@ class TrackerHarness {
   /** Appends all queued writes as one entry, and returns its index. */
   append(term = 1, index = this.nextIndex): number {
     this.nextIndex = index + 1;
-    this.requests.onAppended(
-      index,
-      term,
-      this.requests.takeQueued(() => true),
-    );
+    const writes = this.requests.takeQueued(() => true);
+    const bodies = writes.map(({ request }) => request.body);
+    const entry = { featureLevel: 1, timeMs: 0, seedHigh: 0, seedLow: 0, bodies };
+    this.requests.onAppended(index, term, writes, entry);
     return index;
   }
 
@@ -115,12 +114,12 @@ test("a write does not wait for its session's earlier reads; pending ones run ju
   harness.write('second');
   harness.read('behind');
   const index = harness.append();
-  const writes = harness.requests.writesOf({ index, term: 1 })!;
+  const writes = harness.requests.ownEntry({ index, term: 1 })!.writes;
   assert.deepEqual([pendingReadsBefore(writes[0]!).length, pendingReadsBefore(writes[1]!).length], [0, 1]);
   const [between] = pendingReadsBefore(writes[1]!);
   harness.requests.settleRead(between!, { kind: 'done', replies: ['at its place'] });
   assert.equal(pendingReadsBefore(writes[1]!).length, 0);
-  assert.equal(harness.requests.writesOf({ index, term: 2 }), undefined, "another leader's entry");
+  assert.equal(harness.requests.ownEntry({ index, term: 2 }), undefined, "another leader's entry");
   harness.confirm(0);
   harness.apply(index);
   harness.serve(index);
@@ -252,7 +251,10 @@ test('a deposed leader keeps a read that precedes a logged write, and rejects it
   harness.apply(first);
   harness.serve(first);
   assert.deepEqual(harness.replies, ['behind notLeader', 'first reply 0']);
-  assert.equal(pendingReadsBefore(harness.requests.writesOf({ index: second, term: 1 })![0]!).length, 1);
+  assert.equal(
+    pendingReadsBefore(harness.requests.ownEntry({ index: second, term: 1 })!.writes[0]!).length,
+    1,
+  );
   harness.apply(second, 2, 0);
   assert.deepEqual(harness.replies.slice(2), ['between notLeader', 'second notLeader']);
   assert.equal(harness.requests.outstanding, 0);

@@ -152,7 +152,7 @@ export class StateHarness implements CheckpointTarget {
 
   async applyNext(): Promise<string[][]> {
     const data = this.log[this.appliedIndex]!;
-    const run = new EntryExecution(this.state, this.stateMachine, data, this.appliedIndex + 1);
+    const run = new EntryExecution(this.state, this.stateMachine, decodeEntry(data), this.appliedIndex + 1);
     this.running = true;
     for (let needs = run.resume(); needs !== undefined; needs = run.resume())
       await this.load(needs, run.progress);

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
 import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
-import { encodeEntry } from '../../src/slot/model/log-entry.js';
+import { decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
 import type { CommandBatch } from '../../src/slot/model/request-body.js';
 import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
 import { LoadProgress } from '../../src/slot/state/scan/scan-index-loader.js';
@@ -43,7 +43,7 @@ test('an atomic batch that faults publishes nothing, while completed pipelined c
   await evictAll(harness);
   // The range that the scan needs is not prefetched, so the atomic batch faults after its first write.
   const data = encodeEntry(entry(2, pipelined('set a 10'), atomic('set a 11', 'scan 0 10', 'del b')));
-  const run = new EntryExecution(harness.state, tinyMachine, data, 2);
+  const run = new EntryExecution(harness.state, tinyMachine, decodeEntry(data), 2);
   assert.ok(run.resume()?.every(({ kind }) => kind === 'record'));
   await harness.tasks.until(harness.state.load([Buffer.from('a'), Buffer.from('b')]));
   assert.equal(run.resume()?.[0]?.kind, 'range');

@@ -7,7 +7,7 @@ import type { CheckpointTarget } from '../../slot/checkpoint/checkpointer.js';
 import type { StoredState } from '../../slot/checkpoint/stored-states.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { nodeKey } from '../../slot/model/key-encoding.js';
-import { encodeEntry } from '../../slot/model/log-entry.js';
+import { decodeEntry, encodeEntry } from '../../slot/model/log-entry.js';
 import { type Interval, isByName, isSameInterval } from '../../slot/model/position.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import { Loader } from '../../slot/state/pool/loader.js';
@@ -122,7 +122,7 @@ export class ReplayedSlot implements CheckpointTarget {
   /** Returns the entry's timestamp. */
   private async execute(data: Buffer, index: number): Promise<number> {
     const { loader, workspace } = this;
-    const execution = new EntryExecution(this.state, stateMachine, data, index);
+    const execution = new EntryExecution(this.state, stateMachine, decodeEntry(data), index);
     if (execution.entry.featureLevel > FEATURE_LEVEL) throw newerRelease(execution.entry.featureLevel);
     for (let needs = execution.resume(loader); needs !== undefined; needs = execution.resume(loader)) {
       const corruption: unknown =

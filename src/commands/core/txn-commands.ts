@@ -39,10 +39,10 @@ const LOCKED = integer(0);
 export type RunEffect = (txn: Txn, argv: Argv, nowMs: number) => void;
 
 export function readTxnCommand(view: View, command: TxnReadCommand): Reply {
-  if (command.kind === 'listParts')
-    return array(
-      view.internalNames(UNRESOLVED_PREFIX).map((name) => bulk(name.slice(UNRESOLVED_PREFIX.length))),
-    );
+  if (command.kind === 'listParts') {
+    const txnIds = view.internalNames(UNRESOLVED_PREFIX).map((name) => name.slice(UNRESOLVED_PREFIX.length));
+    return array(txnIds.concat(view.resolvedEarly ?? []).map((txnId) => bulk(txnId)));
+  }
   if (command.kind === 'readNames')
     return readNameSnapshot(view, command.txnId, command.cursor) ?? SNAPSHOT_LOST;
   // Without the grant, the requested pages could have been deleted.
@@ -92,7 +92,7 @@ function fetchNames(view: View, range: ScanRange): Reply {
 export function applyPart(txn: Txn, part: PartCommand, run: RunEffect): Reply {
   const { txnId, groupIds, changes } = part;
   if (groupIds.length === 1) applyChanges(txn, changes, run);
-  else txn.putInternal(UNRESOLVED_PREFIX + txnId, encodePartRecord(part, changes));
+  else txn.putInternal(UNRESOLVED_PREFIX + txnId, encodePartRecord(part, changes), true);
   return OK;
 }
 
@@ -103,7 +103,7 @@ export function applyResolution(txn: Txn, { txnId, commits }: ResolveCommand, ru
   const { changes, ...members } = decodePartRecord(record);
   if (commits) {
     applyChanges(txn, changes, run);
-    txn.putInternal(COMMITTED_PREFIX + txnId, encodePartRecord(members));
+    txn.putInternal(COMMITTED_PREFIX + txnId, encodePartRecord(members), true);
   }
   txn.putInternal(UNRESOLVED_PREFIX + txnId, undefined);
   return integer(1);

@@ -9,7 +9,7 @@ import type { NodeSlot } from '../node-slot.js';
 
 export class LostWriteStats {
   /**
-   * Number of times that a replica rolled its state back to its last checkpoint, to undo applied writes that
+   * Number of times that an async replica rolled its state back to its last checkpoint, to undo applied writes that
    * were never committed.
    */
   rollbacks = 0;
@@ -34,7 +34,7 @@ export class LostWriteStats {
 
   readonly onRolledBack = ({ descriptor, appliedPosition }: NodeSlot): void => {
     const { groupId, tableId, slot } = descriptor;
-    this.rollbacks++;
+    if (descriptor.isAsync) this.rollbacks++;
     this.log.info('replica rolled back to its last checkpoint', {
       groupId,
       tableId,

@@ -17,7 +17,6 @@ import {
   type PartMembers,
   UNRESOLVED_PREFIX,
 } from '../../slot/txn/part.js';
-import { toLatin1 } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
@@ -115,16 +114,25 @@ export class PartRecovery {
     listUnresolved: (groupId: number) => Promise<ReadonlySet<string> | undefined>,
   ): Promise<void> {
     const { internal } = slot.state;
-    // Consecutive transactions often have the same members.
-    const byMembers = Map.groupBy(txnIds, (txnId) => toLatin1(internal.get(COMMITTED_PREFIX + txnId)!));
-    const findFinished = async (ofMembers: readonly string[]): Promise<readonly string[]> => {
-      const members = decodePartRecord(internal.get(COMMITTED_PREFIX + ofMembers[0]!)!);
-      const groupIds = members.groupIds.filter((groupId) => this.fateOfGroup(groupId, members) === undefined);
-      const lists = await Promise.all(groupIds.map(listUnresolved));
-      return ofMembers.filter((txnId) => lists.every((list) => list?.has(txnId) === false));
-    };
-    const finished = (await Promise.all(byMembers.values().map(findFinished))).flat();
-    if (finished.length > 0)
+    const records = txnIds.map((txnId) => decodePartRecord(internal.get(COMMITTED_PREFIX + txnId)!));
+    const lists = new Map<number, Promise<void>>();
+    // Undefined for a slot that does not answer.
+    const unresolved = new Map<number, ReadonlySet<string> | undefined>();
+    for (const members of records)
+      for (const groupId of members.groupIds) {
+        if (lists.has(groupId) || this.fateOfGroup(groupId, members) !== undefined) continue;
+        lists.set(
+          groupId,
+          listUnresolved(groupId).then((list) => void unresolved.set(groupId, list)),
+        );
+      }
+    await Promise.all(lists.values());
+    const isResolvedIn = (groupId: number, txnId: string): boolean =>
+      !lists.has(groupId) || unresolved.get(groupId)?.has(txnId) === false;
+    const finished = txnIds.filter((txnId, at) =>
+      records[at]!.groupIds.every((id) => isResolvedIn(id, txnId)),
+    );
+    if (finished.length > 0 && !slot.earlyResolution.tryForget(finished))
       await this.send(slot.descriptor.groupId, 'write', { kind: 'forgetParts', txnIds: finished });
   }
 

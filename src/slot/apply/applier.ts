@@ -26,6 +26,7 @@ import { FEATURE_LEVEL } from '../../cluster/features.js';
 import type { Binlog, BinlogEntry } from '../../storage/binlog/binlog.js';
 import { invariant } from '../../util/assert.js';
 import { Queue } from '../../util/queue.js';
+import { decodeEntry } from '../model/log-entry.js';
 import type { LoopControl } from '../model/long-running-commands.js';
 import type { StateMachine } from '../model/state-machine.js';
 import type { Loader } from '../state/pool/loader.js';
@@ -361,7 +362,7 @@ export class Applier<R> {
     return new EntryExecution(
       state,
       stateMachine,
-      entry.data,
+      hooks?.proposed ?? decodeEntry(entry.data),
       entry.index,
       deps,
       hooks,

@@ -19,14 +19,14 @@ import { PARTS_LEVEL, RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import { type Random, seededRandom } from '../../runtime/random.js';
 import { invariant } from '../../util/assert.js';
 import { pushAll, sumOf } from '../../util/lists.js';
-import { changesInterval, type EvictCommand, type InternalCommand } from '../model/internal-commands.js';
+import type { EvictCommand, InternalCommand } from '../model/internal-commands.js';
 import { type InternalRecords, SALVAGE_RECORD } from '../model/internal-records.js';
 import { fromKeyName, toKeyName } from '../model/key-encoding.js';
 import {
   argumentCountOf,
   type CommandEntry,
-  decodeEntry,
   ENTRY_ARGUMENTS_TARGET,
+  keepsExpiredKeys,
 } from '../model/log-entry.js';
 import { type LoopControl, StallAnnouncer } from '../model/long-running-commands.js';
 import { containsKey, formatInterval } from '../model/position.js';
@@ -61,8 +61,8 @@ const EXPIRED_PER_ENTRY_MAX = 1000;
 
 /** Hooks that run only on the replica that proposed the entry. */
 export interface ExecutionHooks<R> {
-  /** The bodies from which the entry was encoded. */
-  readonly proposed?: readonly RequestBody[];
+  /** The entry before it was encoded, if decoding would yield an equal one. */
+  readonly proposed?: CommandEntry | undefined;
   /**
    * Runs immediately before the first command of each request body. It may throw `PageFault`, in which case
    * it is called again after the load.
@@ -73,7 +73,6 @@ export interface ExecutionHooks<R> {
 type RecordFinder = Pick<Loader, 'missingRecordsOfEntry' | 'onAttempt'>;
 
 export class EntryExecution<R> {
-  readonly entry: CommandEntry;
   /** The replies so far, with one list per request body. */
   readonly replies: R[][];
   /** The Pub/Sub messages and keyspace events of the commands, in order. Most entries have none. */
@@ -139,7 +138,7 @@ export class EntryExecution<R> {
   constructor(
     private readonly state: SlotState,
     private readonly stateMachine: StateMachine<R>,
-    data: Buffer,
+    readonly entry: CommandEntry,
     private readonly index: number,
     private readonly loopControl: LoopControl = NEVER_YIELD,
     private readonly hooks?: ExecutionHooks<R>,
@@ -149,7 +148,6 @@ export class EntryExecution<R> {
     this.stallAnnouncer = new StallAnnouncer(loopControl, stateMachine.weight, (command) =>
       weightInState(command, state.internal),
     );
-    this.entry = decodeEntry(data, hooks?.proposed);
     this.replies = new Array(this.entry.bodies.length);
     this.generations = { index: index + state.ownership.generationOffset, allocated: 0 };
   }
@@ -350,7 +348,7 @@ export class EntryExecution<R> {
     const { expiry, ownership, classifyExpiry } = this.state;
     const { timeMs } = this.entry;
     if (!this.state.usesExpiry || expiry.nextMs > timeMs || ownership.mergeTarget !== undefined) return [];
-    if (needsUnchangedState(this.entry)) return [];
+    if (keepsExpiredKeys(this.entry)) return [];
     this.fieldsLeft = this.expiryLimit;
     const { due, unknown, needsLoad } = expiry.takeDue(timeMs, this.fieldsLeft, (entry) =>
       this.skippedKeys?.has(entry.name) ? 'stale' : classifyExpiry(entry),
@@ -558,20 +556,6 @@ export function keysOfEntry<R>(
         pushAll(stateMachine.isBlind?.(argv) ? overwrittenKeys : keys, stateMachine.keys(argv));
   }
   return { keys, overwrittenKeys };
-}
-
-/**
- * Returns true if the entry must remove no expired keys. The key counts of a split or merge must stay correct, and a
- * part must find the state that its transaction has read. The entry with a slot's range may precede a part.
- */
-function needsUnchangedState({ bodies: [first], featureLevel }: CommandEntry): boolean {
-  if (first?.kind !== 'step') return false;
-  const { kind } = first.command;
-  return (
-    kind === 'part' ||
-    (kind === 'initialRange' && featureLevel >= PARTS_LEVEL) ||
-    changesInterval(first.command)
-  );
 }
 
 function ignoresValues(command: InternalCommand): boolean {

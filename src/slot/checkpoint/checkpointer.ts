@@ -24,7 +24,7 @@
  * (`slot/checkpoint/space-reclaimer.ts`).
  */
 
-import { type Env, type Timer, yieldToEventLoop } from '../../runtime/env.js';
+import { type Env, pause, type Timer, yieldToEventLoop } from '../../runtime/env.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import type { UndoSpace } from '../../storage/engine/read-view.js';
 import { u32 } from '../../util/bytes.js';
@@ -69,6 +69,8 @@ export interface CheckpointTarget {
   readonly hasUncommitted: boolean;
   /** True if the slot must stall until its state is in the engine, however little of it is dirty. */
   readonly awaitsCheckpoint?: boolean;
+  /** True if the slot cannot be frozen now, but can once the entry that it is about to log is applied. */
+  readonly isAboutToBeFreezable?: boolean;
   freeze(): { readonly frozen: Layer; readonly meta: StateMeta } | undefined;
   /** Called once the frozen state is in the engine. */
   onCheckpointed(meta: StateMeta, stateId: number): void;
@@ -87,6 +89,8 @@ const LOW_DISK_UNDO_BYTES_MAX = 16 * 1024 * 1024;
  * between two entries.
  */
 const MISSED_ROUNDS_MAX = 3;
+/** How long a round waits for the slots that are about to be freezable, and how often it checks them. */
+const FREEZE_WAIT_MS = { max: 200, poll: 5 };
 /**
  * `shouldStallWrites` sums the node's dirty bytes once per this many calls. The interval grows by one call
  * for every four slots.
@@ -132,6 +136,8 @@ export class Checkpointer {
   private readonly pageGc: PageGc;
   private readonly stateGc: StateGc;
   readonly space: SpaceReclaimer;
+  /** The slots that the running round has yet to freeze. */
+  private remaining = new Set<CheckpointTarget>();
   /** The slots that could not be frozen in this round, each with its number of consecutive missed rounds. */
   private missedRounds = new Map<CheckpointTarget, number>();
   /**
@@ -324,6 +330,10 @@ export class Checkpointer {
     return mustStall;
   };
 
+  isAboutToFreeze(slot: CheckpointTarget): boolean {
+    return this.remaining.has(slot);
+  }
+
   /** Returns the pressure by which the slot's leader paces its proposals (`slot/checkpoint/write-pressure.ts`). */
   writePressure(slot: CheckpointTarget, unappliedBytes = 0): number {
     const fill = this.pollFill(slot);
@@ -426,6 +436,11 @@ export class Checkpointer {
 
   private async writeAll(): Promise<void> {
     const remaining = new Set(this.slots);
+    this.remaining = remaining;
+    for (let waitedMs = 0; waitedMs < FREEZE_WAIT_MS.max; waitedMs += FREEZE_WAIT_MS.poll) {
+      if (!remaining.values().some((slot) => slot.isAboutToBeFreezable)) break;
+      await pause(this.env, FREEZE_WAIT_MS.poll);
+    }
     const previouslyMissed = this.missedRounds;
     this.missedRounds = new Map();
     for (let batchNumber = 0; remaining.size > 0; batchNumber++) {

@@ -49,10 +49,13 @@ export class Freezer {
 
   /**
    * Freezes the state if necessary, and returns it if it may be written now. `durableIndex` is the applied
-   * index of the last checkpoint.
+   * index of the last checkpoint. A state that is ahead of its log (`slot/txn/early-resolution.ts`) is not frozen.
    */
-  freeze(durableIndex: number): { readonly frozen: Layer; readonly meta: StateMeta } | undefined {
-    this.frozen ??= this.freezeNow(durableIndex);
+  freeze(
+    durableIndex: number,
+    isAhead: boolean,
+  ): { readonly frozen: Layer; readonly meta: StateMeta } | undefined {
+    if (!isAhead) this.frozen ??= this.freezeNow(durableIndex);
     if (this.frozen?.configuration === undefined) return undefined;
     const { state, meta, configuration } = this.frozen;
     return { frozen: state, meta: { ...meta, configuration } };

@@ -37,6 +37,7 @@ export type InternalCommand =
 /** The commands of a transaction that change only the leader's memory (`slot/requests/grants.ts`). */
 export type GrantControlCommand =
   | GrantCommand
+  /** If it is sent as a read, it first confirms the grant, and replies like a `fetch`. */
   | { readonly kind: 'release'; readonly txnId: string }
   /** Registers keys for the client-side caching of a node's clients. */
   | { readonly kind: 'track'; readonly nodeId: number; readonly keys: readonly Buffer[] };

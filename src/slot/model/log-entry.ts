@@ -19,13 +19,13 @@
  * releases apply the entry identically.
  */
 
-import { invariant } from '../../util/assert.js';
+import { PARTS_LEVEL } from '../../cluster/features.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
-import type { DigestStep } from './internal-commands.js';
+import { changesInterval, type DigestStep } from './internal-commands.js';
 import { decodeArgv, decodeList, encodeArgv } from './list-codec.js';
 import { decodeReceipts, encodeReceipts, maxReceiptBytes, type Receipt } from './receipts.js';
 import type { RequestBody } from './request-body.js';
-import { bodyFromCommands, bodyToCommands, isEncodedVerbatim } from './request-body-codec.js';
+import { bodyFromCommands, bodyToCommands } from './request-body-codec.js';
 
 export const ENTRY_VERSION = 1;
 const ENTRY_VERSION_WITH_RECEIPTS = 2;
@@ -66,9 +66,9 @@ export function encodeEntry(entry: CommandEntry): Buffer {
 
 /**
  * Decodes an entry. The returned arguments alias `bytes`. Throws `FormatError` on any input that
- * `encodeEntry` cannot produce. The proposer may pass the bodies that it encoded, which saves decoding ordinary commands.
+ * `encodeEntry` cannot produce.
  */
-export function decodeEntry(bytes: Buffer, proposed?: readonly RequestBody[]): CommandEntry {
+export function decodeEntry(bytes: Buffer): CommandEntry {
   const input = new ByteReader(bytes);
   const version = input.u8();
   if (version !== ENTRY_VERSION && version !== ENTRY_VERSION_WITH_RECEIPTS)
@@ -77,10 +77,6 @@ export function decodeEntry(bytes: Buffer, proposed?: readonly RequestBody[]): C
   const timeMs = input.u64();
   const seedHigh = input.u32();
   const seedLow = input.u32();
-  if (version === ENTRY_VERSION && proposed?.every(isEncodedVerbatim)) {
-    invariant(input.varint() === proposed.length, 'log entry differs from its proposal');
-    return { featureLevel, timeMs, seedHigh, seedLow, bodies: proposed };
-  }
   const bodies = decodeList(input, decodeRequestBody);
   const receipts = version === ENTRY_VERSION ? undefined : decodeReceipts(input, bodies.length);
   input.end();
@@ -131,6 +127,22 @@ function decodeRequestBody(input: ByteReader): RequestBody {
   const kind = input.u8();
   if (kind > 1) throw new FormatError(`unknown request body kind ${kind}`);
   return bodyFromCommands(kind === 1 ? 'atomic' : 'pipelined', decodeList(input, decodeArgv));
+}
+
+/**
+ * Returns true if the entry removes no expired keys. The key counts of a split or merge must stay correct, and a part
+ * must find the state that its transaction has read. The entry with a slot's range may precede a part, and the leader
+ * may have applied a resolution early.
+ */
+export function keepsExpiredKeys({ bodies: [first], featureLevel }: CommandEntry): boolean {
+  if (first?.kind !== 'step') return false;
+  const { kind } = first.command;
+  return (
+    kind === 'part' ||
+    kind === 'resolve' ||
+    (kind === 'initialRange' && featureLevel >= PARTS_LEVEL) ||
+    changesInterval(first.command)
+  );
 }
 
 /** Returns what to hash, if this is an entry of the consistency check. */

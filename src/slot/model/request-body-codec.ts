@@ -24,6 +24,7 @@ import type { ScriptUser } from './txn.js';
 const USER_MARKER = Buffer.from([1]);
 const USER_PREFIX_ARGS = 3;
 const FLAGS_MARKER = 2;
+const VERBATIM_COMMANDS: ReadonlySet<string> = new Set(['part', 'resolve', 'forgetParts']);
 
 interface Call extends Flagged {
   readonly argv: Argv;
@@ -67,7 +68,8 @@ export function bodyFromCommands(kind: CommandBatch['kind'], encoded: readonly A
 
 /** Returns true if encoding and decoding the body would yield an equal one. */
 export function isEncodedVerbatim(body: RequestBody): boolean {
-  if (body.kind === 'step' || body.watched !== undefined) return false;
+  if (body.watched !== undefined) return false;
+  if (body.kind === 'step') return VERBATIM_COMMANDS.has(body.command.kind);
   return (
     bodyToCommands(body) === body.commands &&
     !body.commands.some((argv) => isInternalCommand(argv) || hasPrefix(argv))

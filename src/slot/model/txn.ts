@@ -240,6 +240,8 @@ export interface View {
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];
   /** Returns undefined unless the transaction holds the slot's grant. From then on, this view shows expired keys too. */
   openGrant?(txnId: string): GrantedSlot | undefined;
+  /** The transaction whose part is resolved in this state, but not in the committed log. */
+  readonly resolvedEarly?: string | undefined;
   /** Returns a page of the transaction's snapshot of key names, or undefined if this replica does not have it. */
   readNameSnapshot?(txnId: string, from: ScanPosition): NamesPage | undefined;
   /**
@@ -332,8 +334,8 @@ export interface Txn extends View {
    * may log the command instead of the key's rows (`node/txn/table-txn.ts`).
    */
   runEffect?<Result>(key: Buffer, argv: readonly Buffer[], run: () => Result): Result;
-  /** Sets an internal record, or deletes it if `value` is undefined. */
-  putInternal(name: string, value: Buffer | undefined): void;
+  /** Sets an internal record, or deletes it if `value` is undefined. A short-lived value is not copied. */
+  putInternal(name: string, value: Buffer | undefined, isShortLived?: boolean): void;
   savepoint(): Savepoint;
 }
 

@@ -2,12 +2,13 @@
  * The leader's side of a *grant*: the lock that a transaction holds on a slot while it runs
  * (docs/internals/transactions.md). A grant exists only in the leader's memory.
  *
- * It is given once the whole log is applied, and nothing is proposed while it is held. The transaction therefore
+ * It is given once the whole log is applied, and no change is proposed while it is held. The transaction therefore
  * reads a state that cannot change, not even by expiry, and its part directly follows that state in the log. Reads
  * continue. Writes wait in the lock queue from the time that a grant is wanted, and take turns with the grants.
  *
  * Invariants:
- * - Any entry, and any change of role, revokes the grant. A part is logged only under the grant of its transaction.
+ * - Any change of role revokes the grant, and so does any entry but that of a resolution which the state has already.
+ * - A part is logged only under the grant of its transaction.
  * - A transaction that holds other grants waits only for younger ones (wait-die), so there is no deadlock.
  */
 import type { Timer } from '../../runtime/env.js';
@@ -28,7 +29,7 @@ export interface GrantRequest extends Pick<GrantCommand, 'txnId' | 'startedAtMs'
 
 /** The grant of another node's transaction is revoked if that node sends nothing for this long. */
 export const GRANT_IDLE_MS_MAX = 1000;
-/** A part is normally resolved one round later. After this time, grants no longer wait for it, and only its keys stay locked. */
+/** A part is normally resolved when its round ends. After this time, grants no longer wait for it, and only its keys stay locked. */
 const RESOLUTION_WAIT_MS = 200;
 const CHECK_MS = 20;
 
@@ -148,7 +149,7 @@ export class Grants<R> {
     const { slot } = this;
     const { locks } = slot.state;
     return (
-      slot.applier.index === slot.raft.lastIndex &&
+      slot.applier.index >= slot.earlyResolution.lastChangeAt(slot.raft.lastIndex) &&
       this.writes.queuedCount === 0 &&
       slot.isLeaderUpToDate &&
       (locks.hasNoLockHolders || !locks.hasLockAfter(this.toleratedLock)) &&

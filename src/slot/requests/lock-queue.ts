@@ -128,7 +128,7 @@ export class LockQueue<R> {
   /** Passes a part on to admission, and ends its grant. The writes that have waited for the grant follow it. */
   addPart(write: PendingWrite<R>, part: PartCommand): void {
     if (this.locks.grantee !== part.txnId) return write.complete({ kind: 'rejected', reason: 'timeout' });
-    write.followsIndex = this.slot.applier.index;
+    write.followsIndex = this.slot.earlyResolution.lastChangeAt(this.slot.applier.index);
     if (part.groupIds.length > 1)
       this.lockUntilLogged(
         write,

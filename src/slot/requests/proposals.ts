@@ -16,12 +16,14 @@
  */
 import type { Raft } from '../../raft/raft.js';
 import { STAGE } from '../../runtime/loop-stages.js';
-import type { InternalCommand } from '../model/internal-commands.js';
+import { type InternalCommand, isOnlyPart } from '../model/internal-commands.js';
 import {
   argumentCountOf,
+  type CommandEntry,
   ENTRY_ARGUMENTS_TARGET,
   ENTRY_HEADER_BYTES_MAX,
   encodeEntry,
+  keepsExpiredKeys,
   maxEncodedBytes,
 } from '../model/log-entry.js';
 import { maxReceiptBytes, RECEIPT_BYTES_MAX, type Receipt } from '../model/receipts.js';
@@ -129,7 +131,7 @@ export class Proposals<R> implements ClockEntryProposer {
   private proposePart(): boolean {
     const followsIndex = this.requests.firstQueued?.followsIndex;
     if (followsIndex === undefined) return true;
-    if (followsIndex === this.slot.raft.lastIndex)
+    if (followsIndex === this.slot.earlyResolution.lastChangeAt(this.slot.raft.lastIndex))
       return this.throttle.admits() && this.propose(this.takeBatch());
     this.requests.rejectWrites(
       this.requests.takeQueued((_write, position) => position === 0),
@@ -192,18 +194,18 @@ export class Proposals<R> implements ClockEntryProposer {
       writes,
       this.slot.settings.raft.proposalBytesMax - this.batchSize.bytes,
     );
-    const result = this.append(
-      timeMs,
-      writes.map((write) => write.request.body),
-      receiptsFor(writes),
-    );
+    const bodies = writes.map((write) => write.request.body);
+    const resolution = this.mayCarryResolution(bodies) ? this.slot.earlyResolution.unlogged : undefined;
+    if (resolution !== undefined) bodies.push(...resolution);
+    const entry = this.entryOf(timeMs, bodies, receiptsFor(writes));
+    const result = resolution === undefined ? this.append(entry) : this.appendEntry(entry);
     if (result.kind === 'accepted') {
-      // The entry of a part removes no expired keys.
-      this.needsClockEntry &&= writes[0]?.followsIndex !== undefined;
+      if (resolution !== undefined) this.slot.earlyResolution.onLogged(result.index);
+      this.needsClockEntry &&= keepsExpiredKeys(entry);
       this.newestIndex = result.index;
       if (batch.length === 0) this.sweepIndex = result.index;
       if (writes.length === 0) return true;
-      this.requests.onAppended(result.index, result.term, writes);
+      this.requests.onAppended(result.index, result.term, writes, entry);
       this.throttle.onProposed(result.index, this.batchSize);
       if (this.slot.loader.expectsWrites)
         this.slot.env.stages.defer(() => this.expectKeys(result.index, writes), STAGE.reads);
@@ -215,6 +217,15 @@ export class Proposals<R> implements ClockEntryProposer {
     }
     this.requests.requeueWrites(writes);
     return false;
+  }
+
+  /** A part that only takes locks is independent of the resolution of the one before it. */
+  private mayCarryResolution(bodies: readonly RequestBody[]): boolean {
+    const [body] = bodies;
+    const { state, settings } = this.slot;
+    if (bodies.length !== 1 || body!.kind !== 'step' || !state.ownership.isLogged) return false;
+    const hasRoom = this.batchSize.bytes < settings.raft.proposalBytesMax / 2;
+    return body!.command.kind === 'part' && !isOnlyPart(body!.command) && hasRoom;
   }
 
   /**
@@ -245,7 +256,7 @@ export class Proposals<R> implements ClockEntryProposer {
     if (this.hasRunningTxn) return false;
     // Until the step is applied, the clock still gives the old time, which would undo the step.
     if (this.stepBackIndex > this.slot.applier.index) return false;
-    const result = this.append(this.slot.clock.nextStamp(), [internalBatch(command)]);
+    const result = this.append(this.entryOf(this.slot.clock.nextStamp(), [internalBatch(command)]));
     if (result.kind === 'accepted') this.newestIndex = result.index;
     return result.kind === 'accepted';
   }
@@ -255,7 +266,7 @@ export class Proposals<R> implements ClockEntryProposer {
    * rejects it.
    */
   proposeClockEntry(timeMs: number): number | undefined {
-    const result = this.append(timeMs, []);
+    const result = this.append(this.entryOf(timeMs, []));
     if (result.kind !== 'accepted') return undefined;
     if (timeMs < this.slot.clock.lastStampMs) this.stepBackIndex = result.index;
     this.newestIndex = result.index;
@@ -263,16 +274,14 @@ export class Proposals<R> implements ClockEntryProposer {
   }
 
   /**
-   * Appends an entry. If the log does not record the slot's range yet, an entry with the range is appended
-   * first. The range from the topology is correct at this point, because this leader has applied all entries
+   * Appends an entry, after that of an early resolution. If the log does not record the slot's range yet, an entry
+   * with the range is appended first too. The range from the topology is correct at this point, because this leader has applied all entries
    * of earlier terms and none of them was a split or merge.
    */
-  private append(
-    timeMs: number,
-    bodies: readonly RequestBody[],
-    receipts?: readonly Receipt[],
-  ): ReturnType<Raft['propose']> {
+  private append(entry: CommandEntry): ReturnType<Raft['propose']> {
     const { raft, state } = this.slot;
+    const { timeMs } = entry;
+    this.slot.earlyResolution.logAlone();
     const { isLogged, mergeTarget, initialInterval: interval } = state.ownership;
     // A completed merge empties the source slot, including its range record. That slot owns no keys any more.
     const isRangeUnlogged =
@@ -281,29 +290,27 @@ export class Proposals<R> implements ClockEntryProposer {
       interval !== undefined &&
       this.rangeProposedInTerm !== raft.term;
     if (isRangeUnlogged) {
-      const result = this.appendEntry(timeMs, [internalBatch({ kind: 'initialRange', interval })]);
+      const result = this.appendEntry(
+        this.entryOf(timeMs, [internalBatch({ kind: 'initialRange', interval })]),
+      );
       if (result.kind !== 'accepted') return result;
       this.rangeProposedInTerm = raft.term;
     }
-    return this.appendEntry(timeMs, bodies, receipts);
+    return this.appendEntry(entry);
   }
 
-  private appendEntry(
+  private appendEntry(entry: CommandEntry): ReturnType<Raft['propose']> {
+    return this.slot.raft.propose(encodeEntry(entry), this.slot.env.monotonicMs());
+  }
+
+  private entryOf(
     timeMs: number,
     bodies: readonly RequestBody[],
     receipts?: readonly Receipt[],
-  ): ReturnType<Raft['propose']> {
-    const { env, peers, raft } = this.slot;
-    const featureLevel = peers.featureLevel();
-    const data = encodeEntry({
-      featureLevel,
-      timeMs,
-      seedHigh: env.random.u32(),
-      seedLow: env.random.u32(),
-      bodies,
-      receipts,
-    });
-    return raft.propose(data, env.monotonicMs());
+  ): CommandEntry {
+    const { env, peers } = this.slot;
+    const [seedHigh, seedLow] = [env.random.u32(), env.random.u32()];
+    return { featureLevel: peers.featureLevel(), timeMs, seedHigh, seedLow, bodies, receipts };
   }
 
   /** Rejects the writes whose senders may already have been told that they are not logged, and returns the rest. */

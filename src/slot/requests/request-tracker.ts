@@ -17,6 +17,7 @@
 import { invariant } from '../../util/assert.js';
 import { ChurnMap } from '../../util/churn-map.js';
 import type { LogPosition } from '../apply/applier.js';
+import type { CommandEntry } from '../model/log-entry.js';
 import type { RequestBody } from '../model/request-body.js';
 import {
   PendingRead,
@@ -46,6 +47,7 @@ export interface RequestTrackerListener<R> {
 
 /** The writes in one entry that this leader proposed. */
 interface LoggedEntry<R> extends LogPosition {
+  readonly proposed: CommandEntry;
   readonly writes: readonly PendingWrite<R>[];
 }
 
@@ -149,7 +151,7 @@ export class RequestTracker<R> {
     for (const write of writes) this.settleWrite(write, { kind: 'rejected', reason });
   }
 
-  onAppended(index: number, term: number, writes: readonly PendingWrite<R>[]): void {
+  onAppended(index: number, term: number, writes: readonly PendingWrite<R>[], proposed: CommandEntry): void {
     for (const write of writes) write.transitionTo('logged');
     // An entry from an earlier term at this index was truncated from this log, but may survive on other
     // members.
@@ -157,17 +159,14 @@ export class RequestTracker<R> {
     if (replaced !== undefined) this.completeAsUnknown(replaced);
     // Entries with higher indexes stay in the list until those indexes are appended again or applied.
     const before = this.logged.findLastIndex((entry) => entry.index < index);
-    this.logged.splice(before + 1, 0, { index, term, writes });
+    this.logged.splice(before + 1, 0, { index, term, writes, proposed });
     this.admission.onLogged(writes);
   }
 
-  /**
-   * Returns the writes of an entry that this replica proposed, one per request body. Returns undefined for
-   * another leader's entry.
-   */
-  writesOf({ index, term }: LogPosition): readonly PendingWrite<R>[] | undefined {
+  /** Returns an entry that this replica proposed, with its writes in the order of their bodies, and undefined for any other. */
+  ownEntry({ index, term }: LogPosition): LoggedEntry<R> | undefined {
     const entry = this.logged.find((candidate) => candidate.index === index);
-    return entry?.term === term ? entry.writes : undefined;
+    return entry?.term === term ? entry : undefined;
   }
 
   /** Returns the bodies of the writes that were logged in this term, and of the first `queuedCount` queued ones. */

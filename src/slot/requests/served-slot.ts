@@ -6,6 +6,7 @@
 import type { Raft } from '../../raft/raft.js';
 import type { Env } from '../../runtime/env.js';
 import type { LogPosition } from '../apply/applier.js';
+import type { ResolveCommand } from '../model/internal-commands.js';
 import type { ReplicaDescriptor } from '../model/replica-descriptor.js';
 import type { RequestBody } from '../model/request-body.js';
 import type { IndexSettings } from '../model/secondary-index.js';
@@ -74,6 +75,14 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
     readonly activeExpiry: ActiveExpiry;
     readonly proposals: { readonly hasWork: boolean };
   };
+  /** See `slot/txn/early-resolution.ts`. */
+  readonly earlyResolution: {
+    readonly unlogged: readonly RequestBody[] | undefined;
+    lastChangeAt(index: number): number;
+    logAlone(): void;
+    tryApply(body: RequestBody, command: ResolveCommand): readonly R[] | undefined;
+    onLogged(index: number): void;
+  };
   readonly isLeader: boolean;
   /**
    * True if this replica is the leader and has applied all entries of earlier terms. Only then does it know
@@ -89,6 +98,7 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
   writePressure(unappliedBytes: number): number;
   isWriteBufferNearlyFull(): boolean;
   shouldYield(): boolean;
+  announceStall(forMs: number): void;
   /** Schedules the slot for the Raft scheduler's next pass. */
   wake(): void;
   /** Resumes in the next event loop iteration, after the other slots. */

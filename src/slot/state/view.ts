@@ -489,6 +489,10 @@ export class ReadView extends BaseView {
     return this.state.keys;
   }
 
+  get resolvedEarly(): string | undefined {
+    return this.state.locks.resolvedEarly;
+  }
+
   openGrant(txnId: string): GrantedSlot | undefined {
     const { locks, keys, watches } = this.state;
     if (locks.grantee !== txnId) return undefined;

@@ -238,10 +238,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return bytes;
   }
 
-  putInternal(name: string, value: Buffer | undefined): void {
+  putInternal(name: string, value: Buffer | undefined, isShortLived = false): void {
     this.internalWrites ??= new TxnWrites();
     // Copy the value, because it may be a slice of a much larger request buffer.
-    this.internalWrites.set(name, value && unpooledCopy(value));
+    this.internalWrites.set(name, isShortLived ? value : value && unpooledCopy(value));
   }
 
   publish(notice: Notice): void {

@@ -84,6 +84,8 @@ function locksInRecord(
 export class KeyLocks {
   /** The transaction that holds this leader's grant (`slot/requests/grants.ts`). */
   grantee: string | undefined;
+  /** The transaction whose resolution is applied, but not committed (`slot/txn/early-resolution.ts`). */
+  resolvedEarly: string | undefined;
   /** The applied locks, by transaction id. */
   private readonly applied = new LockTable<string>();
   /**
@@ -249,6 +251,12 @@ export class KeyLocks {
     this.inLog.set(txnId, typeof lock === 'object' ? mergeLocks(this.inLog.get(txnId), lock) : lock);
     if (lock === undefined) this.releaseCount++;
     this.updateIsEmpty();
+  }
+
+  /** Every request that the leader accepts from now on follows the resolution in the log. */
+  onResolvedEarly(txnId: string): void {
+    this.resolvedEarly = txnId;
+    this.onLogged(txnId, undefined);
   }
 
   private apply(txnId: string, lock: LockSource | undefined): void {

@@ -1,5 +1,5 @@
 /**
- * Transaction records for cross-slot transactions, which use two-phase commit. When a transaction commits,
+ * Transaction records of the two-phase commit of feature levels up to 8. When a transaction commits,
  * its coordinator slot (a shard) stores the *write sets* of the other participants: the encoded changes that
  * each of them must apply. It keeps them in an internal record, which is replicated but invisible to clients,
  * until all participants have applied them. A new leader can therefore finish the transaction.

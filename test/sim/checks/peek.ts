@@ -33,11 +33,18 @@ export function queuedEntries(slot: NodeSlot): number {
   return slot['applier']['committed'].length + slot['applier']['written'].length;
 }
 
+/** The replicas of quorum groups that have applied a resolution early, until their state agrees with their log. */
+const mayRollBack = new WeakSet<NodeSlot>();
+
 /**
  * Returns the last index that is both committed and applied. In a quorum group, this is the applied index.
  */
 export function settledIndex(slot: NodeSlot): number {
-  return slot.descriptor.isAsync ? raftState(slot).log.appliedIndex : slot.appliedPosition.index;
+  if (slot.descriptor.isAsync) return raftState(slot).log.appliedIndex;
+  const { applier, earlyResolution } = slot;
+  if (earlyResolution.isAhead) mayRollBack.add(slot);
+  else if (!slot['rollback'].isRunning && !applier.isCatchingUp) mayRollBack.delete(slot);
+  return mayRollBack.has(slot) ? Math.max(applier.index, applier.settledIndex) : applier.index;
 }
 
 /**

@@ -17,6 +17,7 @@ export const MUTANTS_BY_SCENARIO: Readonly<Record<string, readonly string[]>> = 
     'part-applied-twice',
     'read-sees-partial-txn',
   ],
+  'lost-resolution': ['early-resolution-not-listed'],
   'expiring-key': ['locked-key-expires', 'part-entry-expires-keys'],
   'restart-with-part': ['locks-not-reloaded'],
   'cold-read': ['held-write-bypasses-lock'],

@@ -238,6 +238,29 @@ export const LATE_RESOLUTION: FocusedScenario = {
   },
 };
 
+/**
+ * A leader applies a resolution early, and fails before its followers have it. Until then, it answers the other slot, which
+ * asks whether it may forget the commit.
+ */
+export const LOST_RESOLUTION: FocusedScenario = {
+  settings: () => focusedSettings({ cluster: { slots: TAGS.length }, node: FREQUENT_CHECKPOINTS }),
+  rounds: 3,
+  async round(run) {
+    const { traffic, workload } = run;
+    const { participant, tags } = await chooseParties(run);
+    const { groupId, machine } = participant;
+    traffic.send(() => workload.appendAcross(tags));
+    await run.until(() => run.replica(machine, groupId)!.earlyResolution.isAhead, STEP_MS_MAX);
+    run.impair('stall', ['sync'], machine);
+    await run.sleepUpTo(2 * RECOVERY_MS);
+    if (run.random.below(2) === 0) run.partition([machine]);
+    else run.crash(machine, run.pick(['kill', 'torn'] as const));
+    await run.expect('a new leader', () => run.leader(groupId, run.others(machine)) !== undefined);
+    await traffic.runFor(8, [...singleSlotOperations(run, tags), () => workload.readAcross(tags)]);
+    await run.sleepUpTo(2 * RECOVERY_MS);
+  },
+};
+
 /** A transaction removes the expiry of a key. The key's time passes before the part arrives, or before its resolution does. */
 export const EXPIRING_KEY: FocusedScenario = {
   settings: fourSlots,
