@@ -186,6 +186,9 @@ export class GrantedSlots implements Participants {
     const keys = distinct.keys.length + distinct.heads.length <= ROWS_PER_FETCH_MAX ? distinct : NO_KEYS;
     if (keys === distinct) this.sentKeys.add(wanted);
     const body = internalBatch({ kind: 'grant', txnId, startedAtMs, isAlone, countsKeys, ...keys });
+    const { env } = this.node;
+    const startMs = env.monotonicMs();
+    this.keepAlive ??= every(env, GRANT_IDLE_MS_MAX / 4, this.renewGrants);
     const outcome = await sendToSlot(
       this.queue,
       groupId,
@@ -198,6 +201,7 @@ export class GrantedSlots implements Participants {
       outcome.kind === 'rejected' && (outcome.reason === 'corrupt' || outcome.reason === 'replyTooLarge');
     if (outcome.kind !== 'done' && !hasNoRows)
       return outcome.kind === 'rejected' ? outcome.reason : 'timeout';
+    this.availability.onRound(env.monotonicMs() - startMs);
     if (this.left.has(groupId)) return 'timeout';
     const send = async (kind: 'read' | 'write', command: InternalCommand): Promise<RouteOutcome> => {
       const { confirmed } = this;
@@ -217,11 +221,19 @@ export class GrantedSlots implements Participants {
     else await participant.confirm();
     if (this.left.has(groupId)) return 'timeout';
     this.onGranted(groupId, participant);
-    this.keepAlive ??= every(this.node.env, GRANT_IDLE_MS_MAX / 4, () => {
-      for (const remote of this.remotes) remote.confirm().catch(() => (this.isLost = true));
-    });
     return undefined;
   }
+
+  /** A slot may have given a grant whose reply has yet to arrive. */
+  private readonly renewGrants = (): void => {
+    const fetch = { kind: 'fetch', txnId: this.id, heads: [], keys: [], pages: [] } as const;
+    for (const [groupId, slot] of this.asked) {
+      if (slot !== undefined || this.left.has(groupId)) continue;
+      const participant = this.joined.get(groupId);
+      if (participant instanceof RemoteParticipant) participant.confirm().catch(() => (this.isLost = true));
+      else void this.send(groupId, 'read', fetch);
+    }
+  };
 
   private onGranted(groupId: number, participant: LocalParticipant | RemoteParticipant): void {
     this.joined.set(groupId, participant);
@@ -243,13 +255,23 @@ export class GrantedSlots implements Participants {
     this.check();
     const locals = [...this.joined.values()].filter((participant) => participant instanceof LocalParticipant);
     const confirmation = confirmLeaders(locals);
-    const remotes = this.remotes.filter((remote) => !this.confirmed.has(remote));
+    const remotes = [...this.joined].filter(
+      ([, participant]) => participant instanceof RemoteParticipant && !this.confirmed.has(participant),
+    );
     if (confirmation === undefined && remotes.length === 0) return undefined;
-    return Promise.all([confirmation, ...remotes.map((remote) => remote.confirm())]).then(() => this.check());
+    // All grants were held when these are sent, so each slot may go on as soon as it has confirmed its own.
+    const releases = remotes.map(async ([groupId]) => {
+      this.left.add(groupId);
+      const outcome = await this.send(groupId, 'read', { kind: 'release', txnId: this.id });
+      if (outcome.kind !== 'done' || outcome.replies[0]!.kind !== 'array') throw new AttemptLost();
+    });
+    return Promise.all([confirmation, ...releases]).then(() => this.check());
   }
 
   commit(parts: readonly Part[], writer: Writer | undefined): Promise<CommitOutcome> {
     this.check();
+    const { env } = this.node;
+    const startMs = env.monotonicMs();
     const outcome = commitParts(this.node, this.topology, this.id, parts, (groupId, command, receipts) => {
       const slot = this.asked.get(groupId);
       if (slot === undefined) this.left.add(groupId);
@@ -275,6 +297,9 @@ export class GrantedSlots implements Participants {
       });
     });
     this.release();
+    void outcome.then(({ kind }) => {
+      if (kind === 'committed') this.availability.onRound(env.monotonicMs() - startMs);
+    });
     return outcome;
   }
 
@@ -302,9 +327,5 @@ export class GrantedSlots implements Participants {
   private get queue(): SessionQueue {
     this.lazyQueue ??= new SessionQueue(this.node.router, this.id);
     return this.lazyQueue;
-  }
-
-  private get remotes(): readonly RemoteParticipant[] {
-    return [...this.joined.values()].filter((participant) => participant instanceof RemoteParticipant);
   }
 }

@@ -7,8 +7,10 @@ import { internalBatch } from '../../slot/model/request-body.js';
 import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
 import type { TxnNode } from './txn-node.js';
 
-/** A slot that was only slow doubles the limit, for a while. */
+/** Slow rounds raise the limit, for a while. */
 const PATIENCE_MS = { min: 400, max: 3200, resetAfter: 10_000 };
+/** A grant may have to wait for two commits. */
+const PATIENCE_PER_ROUND = 3;
 const PROBE_PAUSE_MS = 20;
 /** A batch loses no time by asking a slot that answers like this. */
 const PROMPT_REJECTIONS: ReadonlySet<string> = new Set(['moved', 'scriptBusy', 'functionBusy']);
@@ -25,6 +27,17 @@ export class SlotAvailability {
     return this.node.env.cachedMonotonicMs() < this.patience.untilMs ? this.patience.ms : PATIENCE_MS.min;
   }
 
+  /** Called when a grant has arrived, or a commit has succeeded, after this time. */
+  onRound(elapsedMs: number): void {
+    const ms = PATIENCE_PER_ROUND * elapsedMs;
+    if (ms > this.patienceMs / 2) this.raisePatience(ms);
+  }
+
+  private raisePatience(ms: number): void {
+    const untilMs = this.node.env.monotonicMs() + PATIENCE_MS.resetAfter;
+    this.patience = { ms: Math.min(PATIENCE_MS.max, Math.max(ms, this.patienceMs)), untilMs };
+  }
+
   isDown(groupId: number): boolean {
     const state = this.down.get(groupId);
     if (state !== undefined) state.isWanted = true;
@@ -39,7 +52,7 @@ export class SlotAvailability {
 
   private async probe(groupId: number, state: { isWanted: boolean }): Promise<void> {
     const { env, router } = this.node;
-    const ms = Math.min(PATIENCE_MS.max, 2 * this.patienceMs);
+    const ms = 2 * this.patienceMs;
     while (state.isWanted && !this.isClosed) {
       state.isWanted = false;
       const txnId = this.node.nextTxnId();
@@ -54,8 +67,7 @@ export class SlotAvailability {
         this.node.topology().expectedRange(groupId),
       );
       void sendToSlot(queue, groupId, 'write', internalBatch({ kind: 'release', txnId }));
-      if (outcome.kind === 'done')
-        this.patience = { ms, untilMs: env.monotonicMs() + PATIENCE_MS.resetAfter };
+      if (outcome.kind === 'done') this.raisePatience(ms);
       if (outcome.kind === 'done' || (outcome.kind === 'rejected' && PROMPT_REJECTIONS.has(outcome.reason)))
         return;
       await pause(env, PROBE_PAUSE_MS);
