@@ -5,7 +5,7 @@
  * one has rejected it. The resolutions follow the reply. If an outcome is lost, the slots decide among themselves
  * (`node/txn/part-recovery.ts`), and this node learns the result from its own replicas.
  */
-import type { Timer } from '../../runtime/env.js';
+import { isLoopBudgetSpent, type Timer, yieldToEventLoop } from '../../runtime/env.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { TxnLogCommand } from '../../slot/model/internal-commands.js';
 import { maxReceiptBytes, type PrecomputedReplies } from '../../slot/model/receipts.js';
@@ -20,6 +20,8 @@ import type { TxnNode } from './txn-node.js';
 
 /** Room for the rest of an entry that holds a part. */
 const ENTRY_OVERHEAD_BYTES = 256;
+/** A slot that is stuck for this long has had an election, which invalidates all cached keys. */
+const LATE_COMMIT_MS_MAX = 600_000;
 
 export type SendToParticipant = (
   groupId: number,
@@ -53,12 +55,20 @@ export function commitParts(
     isDecided = true;
     timer?.cancel();
     outcomes.resolutionListeners.delete(txnId);
-    if (parts.length === 1 || outcome.kind === 'unknown') return report(outcome);
+    if (parts.length === 1) return report(outcome);
+    if (outcome.kind === 'unknown') return report({ ...outcome, lateCommit: awaitCommit(node, txnId) });
     if (spansTables(txnId) && positions.size < parts.length)
       return void confirmAcrossTables(node, txnId, [...mayHavePart], outcome, send).then(report);
     report(outcome);
-    const resolution = { kind: 'resolve', txnId, commits: outcome.kind === 'committed' } as const;
-    for (const groupId of groupIds) void send(groupId, resolution);
+    void promise.then(() => resolveAll(outcome.kind === 'committed'));
+  };
+  const resolveAll = async (commits: boolean): Promise<void> => {
+    const resolution = { kind: 'resolve', txnId, commits } as const;
+    for (const groupId of groupIds) {
+      // A local slot applies its changes at once. The replies are sent first.
+      if (groupId === groupIds[0] || isLoopBudgetSpent(node.env)) await yieldToEventLoop(node.env);
+      void send(groupId, resolution);
+    }
   };
   const onOutcome = (groupId: number, outcome: RouteOutcome): void => {
     if (outcome.kind === 'rejected') {
@@ -83,6 +93,18 @@ export function commitParts(
     void send(groupId, part, receipts.length > 0 ? receipts : undefined).then((outcome) =>
       onOutcome(groupId, outcome),
     );
+  });
+  return promise;
+}
+
+function awaitCommit({ env, replicas }: TxnNode, txnId: string): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const { resolutionListeners } = replicas.outcomes;
+  const timer = env.after(LATE_COMMIT_MS_MAX, () => resolutionListeners.delete(txnId));
+  resolutionListeners.set(txnId, (commits) => {
+    timer.cancel();
+    resolutionListeners.delete(txnId);
+    if (commits) resolve();
   });
   return promise;
 }

@@ -110,6 +110,10 @@ export class Execution implements Suspension {
     };
   }
 
+  get hasKeyEvents(): boolean {
+    return this.deps.keyspaceEventsEnabled;
+  }
+
   /** Returns true if no watched key has changed or expired. */
   async isUntouched(watched: readonly Watched[], source: UnitSource): Promise<boolean> {
     this.source = source;

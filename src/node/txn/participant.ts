@@ -93,7 +93,8 @@ export type CommitOutcome =
   /** `positions` has the log entry of each part, as far as it is known. */
   | { readonly kind: 'committed'; readonly positions: ReadonlyMap<number, LogPosition> }
   | { readonly kind: 'aborted'; readonly reason: RejectionReason }
-  | { readonly kind: 'unknown' };
+  /** `lateCommit` resolves if this node learns of a commit after all. */
+  | { readonly kind: 'unknown'; readonly lateCommit?: Promise<void> };
 
 /** The whole attempt has no effect, and starts over. */
 export class AttemptLost extends Error {

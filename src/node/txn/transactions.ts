@@ -224,6 +224,10 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     return this.deps.node.longScripts;
   }
 
+  get needsKeyEvents(): boolean {
+    return this.deps.node.pubsub.needsKeyEvents;
+  }
+
   get session(): string {
     return `${this.deps.node.incarnation}:txn`;
   }
@@ -256,12 +260,11 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
   executionDeps(): ExecutionDeps {
     const { env, node, stateMachine } = this.deps;
     this.instrumented ??= node.view.costs.instrument(stateMachine);
-    const keyspaceEventsEnabled = node.pubsub.needsKeyEvents;
     return {
       env,
       topology: node.topology(),
       stateMachine: this.instrumented,
-      keyspaceEventsEnabled,
+      keyspaceEventsEnabled: this.needsKeyEvents,
       node: node.topology().featureLevel >= PARTS_LEVEL ? this : undefined,
       stateOf: this.stateOf,
     };

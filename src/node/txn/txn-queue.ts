@@ -9,7 +9,7 @@ import { PARTS_LEVEL } from '../../cluster/features.js';
 import type { Reply } from '../../resp/reply.js';
 import { isLoopBudgetSpent, pause } from '../../runtime/env.js';
 import { STAGE } from '../../runtime/loop-stages.js';
-import type { Notice } from '../../slot/model/txn.js';
+import { ANY_KEY, type Notice } from '../../slot/model/txn.js';
 import type { BusyReason, RejectionReason } from '../../slot/requests/request.js';
 import { LOG_END } from '../../slot/requests/wait-acks.js';
 import { pushAll } from '../../util/lists.js';
@@ -18,6 +18,7 @@ import { BatchFull } from './batch-memory.js';
 import { buildChanges } from './build-parts.js';
 import { commitReplies } from './commit-replies.js';
 import { Execution, type ExecutionDeps } from './execution.js';
+import { Gathering } from './gathering.js';
 import { NO_KEYS } from './granted-slots.js';
 import type { AttemptJournal } from './journal.js';
 import type { LongScripts } from './long-scripts.js';
@@ -45,6 +46,7 @@ import type { TxnNode } from './txn-node.js';
 
 export interface TxnQueueDeps extends TxnNode {
   readonly longScripts: Pick<LongScripts, 'supervise'>;
+  readonly needsKeyEvents: boolean;
   executionDeps(): ExecutionDeps;
   /** Starts an attempt for transactions that use these tables. */
   begin(topology: TopologyView, batch: readonly PendingTxn[], startedAtMs: number): Participants;
@@ -72,7 +74,11 @@ export class TxnQueue {
   /** Set while the batch runs a script that has passed `busy-reply-threshold`. */
   private busyReason: BusyReason | undefined;
 
-  constructor(private readonly deps: TxnQueueDeps) {}
+  private readonly gathering: Gathering;
+
+  constructor(private readonly deps: TxnQueueDeps) {
+    this.gathering = new Gathering(deps.env, () => this.waiting.length);
+  }
 
   get isIdle(): boolean {
     return !this.isRunning;
@@ -82,6 +88,7 @@ export class TxnQueue {
     if (this.busyReason !== undefined) return reject(txn, this.busyReason);
     if (this.isRunning) this.deps.replicas.stats.lockWaits++;
     this.waiting.push(txn);
+    this.gathering.onRequest();
     this.start();
   }
 
@@ -110,6 +117,7 @@ export class TxnQueue {
     let [startedAtMs, losses] = [0, 0];
     let contested: number | undefined;
     while (this.waiting.length > 0) {
+      if (this.gathering.ended !== undefined) await this.gathering.ended;
       if (losses === 0) startedAtMs = Math.floor(env.wallMs());
       try {
         await this.runBatch(startedAtMs, contested);
@@ -296,14 +304,25 @@ export class TxnQueue {
       changes: logsNotices ? { ...ofSlot, notices: txns.flatMap(({ notices }) => notices) } : ofSlot,
       receipts: commitReplies(writers.get(groupId) ?? [], proposalBytesMax),
     }));
+    const publish = (): void => {
+      // The first client that needs events may have read the old values since the batch ran.
+      const lacksEvents = !execution.hasKeyEvents && this.deps.needsKeyEvents;
+      for (const { table, notices } of txns) {
+        const { groupId } = table.groups[0]!;
+        if (!logsNotices && notices.length > 0) this.deps.publish(notices, groupId);
+        if (lacksEvents) this.deps.publish([ANY_KEY], groupId);
+      }
+    };
+    const onCommitEnded = this.gathering.onCommitStarted(parts.length);
     const onOutcome = (outcome: CommitOutcome): void => {
+      onCommitEnded(outcome.kind === 'committed' ? results.length : 0);
       if (outcome.kind === 'aborted') execution.journal.rollBack();
       else execution.journal.commit();
       this.onOutcome(results, outcome, slots.logsEffects ? [...changes.keys()] : undefined);
-      if (outcome.kind !== 'committed') return;
+      if (outcome.kind === 'aborted') return;
+      if (outcome.kind === 'unknown') return void outcome.lateCommit?.then(publish);
       if (parts.length > 1) this.deps.replicas.stats.crossSlotTxns += results.length;
-      for (const { table, notices } of logsNotices ? [] : txns)
-        if (notices.length > 0) this.deps.publish(notices, table.groups[0]!.groupId);
+      publish();
     };
     const { txn: first } = results[0]!;
     slots
