@@ -294,6 +294,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   ): readonly R[] | undefined {
     // A search nearly always needs a task, and finding that out costs an exception.
     if (isSearch(body)) return undefined;
+    // A release is not only a read, so `tryTxnCommand` must see it.
+    if (body.kind === 'step' && body.command.kind === 'release') return undefined;
     const isUpToDate = this.canReadNow(session, body, expectedTerm, expectedRange, trackingNodeId);
     return isUpToDate ? this.reads.tryNow(body) : undefined;
   }

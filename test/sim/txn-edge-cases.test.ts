@@ -16,6 +16,18 @@ test('a script is found in its own database, whatever else its pipeline contains
     assert.deepEqual((await client.run('EVAL return(1) 0', ...block)).at(-1), ['OK', 'OK', 7, 'OK']);
   }));
 
+for (const reads of ['lease', 'index'] as const)
+  test(`a read of slots with different leaders needs one attempt, with ${reads} reads`, () =>
+    withScriptedFailover({ slots: 2, raft: { reads } }, async (cluster) => {
+      await cluster.placeLeaders([1, 2]);
+      const client = cluster.connect();
+      await client.run('MSET a 1 b 2');
+      assert.deepEqual(await client.run('MGET a b'), [['1', '2']]);
+      assert.deepEqual(await client.run('DBSIZE'), [2]);
+      for (const { node } of cluster.sim.machines) assert.equal(node!.replicas.stats.crossSlotRetries, 0);
+      assert.ok(cluster.leaders.every(({ state }) => state.locks.grantee === undefined));
+    }));
+
 test('a command that blocks its node for seconds keeps the grants of other nodes', ({ mock }) => {
   const { node: base } = FAULT_FREE_SCENARIO;
   const node = {
