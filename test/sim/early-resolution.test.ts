@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Rollback } from '../../src/slot/apply/rollback.js';
 import { RESOLUTION_DELAY_MS } from '../../src/slot/txn/early-resolution.js';
+import { ASYNC_TABLE } from './async-workload.js';
 import { compareReplicas } from './checks/dumps.js';
 import { entriesLogged } from './cluster-with-client.js';
 import { FAULT_FREE_SCENARIO } from './crash-script.js';
-import { type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
+import { asyncTable, type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
 import { encodeCommand } from './workload.js';
 
 /** The list is stored in pages, whose keys depend on the index of the entry that resolves the part. */
@@ -145,3 +146,23 @@ test('a steady stream of transactions keeps neither checkpoints nor itself waiti
     }
   });
 });
+
+test('an async table applies the entry of a resolution only once it is committed', () =>
+  withScriptedFailover({ asyncTable: asyncTable(2), raft: { electionTimeoutMs: 1000 } }, async (cluster) => {
+    await cluster.lead(1);
+    const last = cluster.leaders.findLast(({ descriptor }) => descriptor.isAsync)!;
+    last.transferLeadershipTo(cluster.nodeId(2));
+    await cluster.pass(100);
+    await cluster.settle();
+    assert.deepEqual(await cluster.connect(1).run(`SELECT ${ASYNC_TABLE}`, 'MSET a 1 b 1'), ['OK', 'OK']);
+    await cluster.pass(10);
+    const { streamFaults } = cluster.sim.network;
+    const resumes = [1, 3].map((to) =>
+      streamFaults.inject(cluster.nodeId(2), cluster.nodeId(to), 'sync', 'stall'),
+    );
+    await cluster.pass(900);
+    await cluster.crash(2);
+    for (const resume of resumes) resume();
+    await cluster.pass(2000);
+    assert.deepEqual(await cluster.connect(1).run(`SELECT ${ASYNC_TABLE}`, 'MGET a b'), ['OK', ['1', '1']]);
+  }));

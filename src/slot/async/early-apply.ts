@@ -8,8 +8,8 @@
  * Invariants:
  * - An entry is applied before it commits only if this replica appended it as leader of the current term, and
  *   only once it is in the binlog file.
- * - The parts of cross-slot transactions are applied only once committed. Losing one would break the atomicity of its
- *   transaction, which may include quorum tables.
+ * - The entries with the parts of cross-slot transactions and their resolutions are applied only once committed. Losing
+ *   one would break the atomicity of its transaction, which may include quorum tables.
  * - The Raft log is authoritative. As soon as it lacks an applied entry, the state is not used until it has
  *   been rolled back.
  */
@@ -38,6 +38,7 @@ export interface EarlyApplyDeps {
   readonly stateMachine: Pick<StateMachine<unknown>, 'keys'>;
   readonly raft: Raft;
   readonly requests: { ownEntry(entry: LogPosition): { readonly proposed: CommandEntry } | undefined };
+  readonly earlyResolution: { isOwnEntry(index: number): boolean };
   readonly applier: Pick<Applier<unknown>, 'latestStarted' | 'settledIndex' | 'settledTerm' | 'addWritten'>;
   readonly isClosed: boolean;
   report(event: WritesLostEvent): void;
@@ -88,7 +89,7 @@ export class EarlyApply {
 
   /** Membership changes, cross-slot transactions and restores are synchronous, because others act on their results. */
   private needsQuorum(entry: BinlogEntry): boolean {
-    if (entry.kind === 'configuration') return true;
+    if (entry.kind === 'configuration' || this.deps.earlyResolution.isOwnEntry(entry.index)) return true;
     const bodies = this.deps.requests.ownEntry(entry)?.proposed.bodies ?? [];
     return bodies.some(
       (body) => body.kind === 'step' && (decidesCrossSlotTxn(body.command) || body.command.kind === 'load'),

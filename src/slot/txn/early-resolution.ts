@@ -60,10 +60,14 @@ export class EarlyResolution<R> {
     return ahead?.isLogged === false && ahead.term === this.slot.raft.term ? ahead.bodies : undefined;
   }
 
+  /** Returns true for the latest entry of this term that `logAlone` has appended. No request belongs to it. */
+  isOwnEntry(index: number): boolean {
+    return index === this.ownEntry?.index && this.ownEntry.term === this.slot.raft.term;
+  }
+
   /** Returns the last index up to this one that a transaction could tell from its predecessor. */
   lastChangeAt(index: number): number {
-    const { ownEntry } = this;
-    return index === ownEntry?.index && ownEntry.term === this.slot.raft.term ? index - 1 : index;
+    return this.isOwnEntry(index) ? index - 1 : index;
   }
 
   /** Returns the replies, or undefined if the resolution must be logged first. */
