@@ -166,3 +166,13 @@ test('an async table applies the entry of a resolution only once it is committed
     await cluster.pass(2000);
     assert.deepEqual(await cluster.connect(1).run(`SELECT ${ASYNC_TABLE}`, 'MGET a b'), ['OK', ['1', '1']]);
   }));
+
+test('a follower read does not wait until a resolution is logged', () =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.lead(1);
+    const reader = cluster.connect(2);
+    await reader.run('READONLY');
+    await createList(cluster);
+    assert.deepEqual(await reader.run('GET b'), ['1']);
+    assert.ok(cluster.leaders.every(({ earlyResolution }) => earlyResolution.unlogged !== undefined));
+  }));

@@ -6,6 +6,7 @@
  * - A read waits until the release is applied. A single-key read ignores locks that were acquired after it
  *   arrived, and sees the old value. A multi-key read waits for those locks too, because it must see all of
  *   its keys at one point in time.
+ * - A read on a follower does not wait, but is sent to the leader.
  * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
  *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
  * - A request whose keys nothing else checks against the locks (`hasUncheckedKeys`) waits like FLUSHDB.
@@ -190,6 +191,8 @@ export class LockQueue<R> {
     // target slot, for which the merge waits in turn.
     if (lockRequest !== undefined && this.slot.state.ownership.isMergingAway) return reject(entry, 'timeout');
     if (this.mayPass(entry)) return this.pass(entry);
+    // The leader may have released the lock long before it logs that (`slot/txn/early-resolution.ts`).
+    if (entry.pending.request.allowFollowerRead && !this.slot.isLeader) return reject(entry, 'notLeader');
     const { busyReason } = this.grants;
     if (
       busyReason !== undefined &&
