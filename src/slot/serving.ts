@@ -156,8 +156,11 @@ export class Serving<R> implements ApplyListener<R> {
     if (lockQueue.grants.blocksWrites || blocked !== undefined || this.hasWaitingClients) this.slot.wake();
   }
 
+  /** An entry that is replayed after a rollback may be older than the subscriptions, so it generates no events. */
   keyspaceEventsEnabled(entry: LogPosition): boolean {
-    return this.channels.keyspaceEventsEnabled() && this.isPublisherOf(entry);
+    return (
+      this.channels.keyspaceEventsEnabled() && this.isPublisherOf(entry) && !this.slot.applier.isCatchingUp
+    );
   }
 
   onPartialApply(): void {

@@ -176,3 +176,20 @@ test('a follower read does not wait until a resolution is logged', () =>
     assert.deepEqual(await reader.run('GET b'), ['1']);
     assert.ok(cluster.leaders.every(({ earlyResolution }) => earlyResolution.unlogged !== undefined));
   }));
+
+test('the replay after a rollback publishes no events for earlier writes', ({ mock }) =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    const rollbacks = mock.method(Rollback.prototype, 'start');
+    await cluster.lead(1);
+    const listener = cluster.connect(1);
+    await listener.run('HELLO 3', 'INCR counter');
+    await listener.run('CONFIG SET notify-keyspace-events K$');
+    listener.send('SUBSCRIBE __keyspace@0__:counter');
+    await createList(cluster);
+    cluster.clog(1, 2, 3);
+    await cluster.pass(2000);
+    for (const other of [2, 3]) cluster.sim.network.heal(cluster.nodeId(1), cluster.nodeId(other));
+    await cluster.pass(2000);
+    assert.equal(rollbacks.mock.callCount(), 2);
+    assert.deepEqual(listener.pushes, [['subscribe', '__keyspace@0__:counter', 1]]);
+  }));

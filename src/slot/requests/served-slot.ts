@@ -65,7 +65,7 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
   readonly unreadable: UnreadableData;
   readonly loader: Loader;
   /** The position of the last applied entry. */
-  readonly applier: LogPosition & { readonly isMidEntry: boolean };
+  readonly applier: LogPosition & { readonly isMidEntry: boolean; readonly isCatchingUp: boolean };
   /**
    * `holdOutOfRangeRequests` returns true if a request for keys outside the slot's range must wait instead of
    * being rejected, because unapplied entries may still change the range.
