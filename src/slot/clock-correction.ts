@@ -10,9 +10,9 @@
  * resurrect keys, because a key counts as expired from the first timestamp at or after its expiry, whether or
  * not it has been removed. The leader therefore proceeds as follows:
  *
- * 1. It grants no new locks and waits for the cross-slot transactions that hold locks, because a locked key
- *    is not removed when it expires.
- * 2. It pauses writes and logs entries that remove every key and hash field that has expired as of the newest
+ * 1. It pauses writes, grants no new locks and waits for the cross-slot transactions that hold locks, because a
+ *    locked key is not removed when it expires.
+ * 2. It logs entries that remove every key and hash field that has expired as of the newest
  *    timestamp.
  * 3. It logs an empty entry with a lower timestamp than the previous one, and resumes writes once that entry
  *    is applied.
@@ -32,8 +32,8 @@ import type { ServedSlot } from './requests/served-slot.js';
  */
 const STEP_BACK_DELAY_MS = 1000;
 /**
- * Maximum time for which writes are paused. If expired keys remain after that, writes resume and the keys are
- * removed at the normal rate.
+ * Maximum time for which writes are paused. If locks or expired keys remain after that, writes resume and the keys
+ * are removed at the normal rate.
  */
 const HOLD_MS_MAX = 2000;
 const POLL_INTERVAL_MS = 20;
@@ -109,15 +109,21 @@ export class ClockCorrection<R> {
   }
 
   /**
-   * Advances the backward step as far as possible. It waits for splits, merges and lock holders while writes
-   * continue. It then pauses writes until the log is applied, and proposes *clock entries* (entries with a
+   * Advances the backward step as far as possible. It waits for splits and merges while writes
+   * continue. It then pauses writes until no key is locked and the log is applied, and proposes *clock entries* (entries with a
    * timestamp but no commands): first to remove expired keys, and finally to step back. Returns true if
    * writes must wait.
    */
   private prepareStep(startedAtMs: number): boolean {
     const { clock, state, applier, raft, splitMerge, env } = this.slot;
-    if (splitMerge.isBusy || !state.locks.hasNoLockHolders) return false;
+    if (splitMerge.isBusy) return false;
     const waitedMs = env.monotonicMs() - startedAtMs;
+    if (!state.locks.hasNoLockHolders) {
+      if (waitedMs > HOLD_MS_MAX || this.proposals.hasRunningTxn) return false;
+      this.proposals.proposeReleases();
+      this.slot.wake();
+      return true;
+    }
     state.expiry.dropStale(state.classifyExpiry);
     const hasExpiredKeys = state.expiry.nextMs <= clock.lastStampMs;
     if (hasExpiredKeys && waitedMs > HOLD_MS_MAX) return false;

@@ -12,7 +12,7 @@ import { Admission } from './admission.js';
 import type { ApplyListener, LogPosition } from './apply/applier.js';
 import type { EntryExecution, ExecutionHooks } from './apply/entry-execution.js';
 import { ClockCorrection, type ClockCorrectionSlot } from './clock-correction.js';
-import { isEncodedVerbatim } from './model/request-body-codec.js';
+import { isDecodedVerbatim } from './model/log-entry.js';
 import { ANY_KEY } from './model/txn.js';
 import { Proposals } from './requests/proposals.js';
 import type { RequestTracker } from './requests/request-tracker.js';
@@ -113,7 +113,7 @@ export class Serving<R> implements ApplyListener<R> {
     const { writes, proposed } = own;
     for (const { request } of writes) request.trace?.onApplying();
     return {
-      proposed: proposed.bodies.every(isEncodedVerbatim) ? proposed : undefined,
+      proposed: isDecodedVerbatim(proposed) ? proposed : undefined,
       beforeBody: (execution, bodyIndex) => {
         const write = writes[bodyIndex];
         // A resolution that was applied early has no request.

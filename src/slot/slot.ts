@@ -36,13 +36,14 @@ import { pushAll } from '../util/lists.js';
 import type { Admission } from './admission.js';
 import { Applier, type ApplierDeps, type LogPosition } from './apply/applier.js';
 import type { EntryExecution } from './apply/entry-execution.js';
-import { Rollback, type RollbackDeps } from './apply/rollback.js';
 import { EarlyApply, type EarlyApplyDeps } from './async/early-apply.js';
 import { recordsToPersist, type SaveBatch } from './async/save-batch.js';
 import { campaignRank } from './campaign-order.js';
 import { Freezer } from './checkpoint/freezer.js';
+import { Rollback, type RollbackDeps } from './checkpoint/rollback.js';
 import type { StoredState } from './checkpoint/stored-states.js';
-import { LogRetention, TailExpiry } from './log-compaction.js';
+import { LogRetention } from './log-compaction.js';
+import { LogCompactor } from './log-compactor.js';
 import { digestStepOf } from './model/log-entry.js';
 import {
   initialConfiguration,
@@ -55,6 +56,7 @@ import type { RequestBody } from './model/request-body.js';
 import { SlotClock } from './model/slot-clock.js';
 import type { StateMachine } from './model/state-machine.js';
 import { raftSettings } from './raft-settings.js';
+import { EarlyResolution, type ResolvingSlot } from './requests/early-resolution.js';
 import type { SlotRequest } from './requests/request.js';
 import type { RequestTracker } from './requests/request-tracker.js';
 import type { ServedSlot } from './requests/served-slot.js';
@@ -76,7 +78,6 @@ import { Loader, type LoaderDeps } from './state/pool/loader.js';
 import { countRemovals } from './state/pool/pool-stats.js';
 import type { StateMeta } from './state/record-codec.js';
 import type { SlotState } from './state/slot-state.js';
-import { EarlyResolution, type ResolvingSlot } from './txn/early-resolution.js';
 
 export type { SlotDeps, SlotSettings };
 
@@ -120,7 +121,7 @@ export class Slot<R>
   private readonly rollback = new Rollback(this);
   readonly logRetention: LogRetention;
   private readonly logMemory: Reservation;
-  private readonly tailExpiry: TailExpiry;
+  private readonly compactor: LogCompactor<Slot<R>>;
 
   /** Index of the last entry whose changes are in the storage engine. */
   private durableIndex: number;
@@ -177,7 +178,7 @@ export class Slot<R>
     this.admission = this.serving.admission;
     this.earlyApply = descriptor.isAsync ? new EarlyApply(this, recovered?.ledTerms ?? []) : undefined;
     this.splitMerge = new SplitMergeState(this);
-    this.tailExpiry = new TailExpiry(this.raft, descriptor.memberId, (id) => this.peers.isDown(nodeIdOf(id)));
+    this.compactor = new LogCompactor<Slot<R>>(this);
   }
 
   get requests(): RequestTracker<R> {
@@ -204,9 +205,9 @@ export class Slot<R>
     return { index: this.applier.index, term: this.applier.term };
   }
 
-  /** True while the state has changes that are not committed yet. */
+  /** True while the state has changes whose commit may take long. */
   get hasUncommitted(): boolean {
-    return this.applier.hasUncommitted;
+    return this.applier.hasUncommitted || (this.earlyResolution.isAhead && !this.isLeader);
   }
 
   /**
@@ -343,10 +344,7 @@ export class Slot<R>
       this.processReady(ready, batch);
       mustAckFirst ||= this.hasEntriesToAck(ready);
     }
-    if (this.earlyApply?.isOverruled || this.earlyResolution.isOverruled) {
-      this.rollback.start();
-      this.earlyResolution.clear();
-    }
+    if (this.earlyApply?.isOverruled || this.earlyResolution.isOverruled) this.rollback.start();
     if (!mustAckFirst && !this.rollback.isRunning) this.applier.applyAvailable();
     this.earlyApply?.resolveLostWrites();
     if (this.maySplitOrMerge) this.splitMerge.afterApply();
@@ -364,11 +362,12 @@ export class Slot<R>
     const freeze = this.freezer.freeze(this.durableIndex, this.earlyResolution.isAhead);
     // The log may be compactable even without a checkpoint: the slot's share of the retained log may have
     // shrunk, or a follower may no longer need it.
-    if (freeze === undefined) this.compactLog();
+    if (freeze === undefined) this.compactor.compact(this.durableIndex);
     return freeze;
   }
 
-  get isAboutToBeFreezable(): boolean {
+  prepareToFreeze(): boolean {
+    this.earlyResolution.logAlone();
     return this.earlyResolution.isAhead && this.isLeader;
   }
 
@@ -399,15 +398,14 @@ export class Slot<R>
   thaw(): void {
     this.freezer.thaw();
     this.loader.trim();
-    this.compactLog();
+    this.compactor.compact(this.durableIndex);
     this.wake();
   }
 
   /** Discards the log's tail early, except what reachable followers need, or backups after `backedUpIndex`. */
   releaseLogTail(backedUpIndex = 0): void {
-    if (this.isClosed || this.installer.isMemoryOutdated) return;
-    const upTo = this.disks.backupsNeedLog?.() ? backedUpIndex : this.durableIndex;
-    this.compactLog(this.tailExpiry.limitToReplicated(upTo));
+    if (!this.isClosed && !this.installer.isMemoryOutdated)
+      this.compactor.releaseTail(this.durableIndex, backedUpIndex);
   }
 
   /** Reports to Raft that the snapshot transfer to `member` has ended. */
@@ -529,28 +527,6 @@ export class Slot<R>
 
   private membersOn(nodeId: number): MemberId[] {
     return membersOf(this.raft.status.configuration).filter((member) => nodeIdOf(member) === nodeId);
-  }
-
-  /**
-   * Discards the log entries that a checkpoint covers, except those retained for lagging followers and for
-   * backups (`slot/log-compaction.ts`). `expiredIndex` overrides the expiry of the tail.
-   */
-  private compactLog(expiredIndex?: number): void {
-    const { durableIndex, logRetention } = this;
-    if (!logRetention.retainsUpTo(durableIndex) || this.splitMerge.blocksLogCompaction) return;
-    const upTo = logRetention.advanceCompactionIndex(
-      durableIndex,
-      this.peers.snapshots.retentionNeed(this),
-      expiredIndex ??
-        (this.disks.backupsNeedLog?.() ? 0 : this.tailExpiry.expiredIndex(durableIndex, this.now())),
-    );
-    if (upTo === 0) return;
-    invariant(upTo <= durableIndex, 'log compaction would discard entries after the checkpoint', {
-      upTo,
-      durableIndex,
-    });
-    this.raft.compact(upTo);
-    this.disks.binlog.release(this.replicaId, upTo);
   }
 
   /**

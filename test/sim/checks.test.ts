@@ -132,6 +132,7 @@ class Replica {
       get isLeader() {
         return replica.leads;
       },
+      earlyResolution: { isAhead: false },
       get appliedPosition() {
         return { index: replica.appliedIndex };
       },

@@ -6,11 +6,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
 import { type ClockCluster, CORRECTION_MS, HOUR_MS, withClocks } from './clock-cluster.js';
+import { FAULT_FREE_SCENARIO } from './crash-script.js';
 import { setSlotCount } from './split-merge-scenario.js';
 
 const SINGLE_NODE = { machines: 1, replicas: 1 } as const;
 /** `{a}` and `{b}` belong to different halves of a table. */
 const TAGS = ['{a}', '{b}'];
+
+/** Has the default timeouts. Those of the simulator are no longer than the pause before a step back. */
+const PATIENT_NODE = {
+  ...FAULT_FREE_SCENARIO.node,
+  router: { requestTimeoutMs: 5000, noLeaderTimeoutMs: 5000 },
+  slot: { ...FAULT_FREE_SCENARIO.node.slot, requestTimeoutMs: 5000 },
+};
 
 /** Asserts that in every slot a key that expires in an hour by the true time has an hour to live. */
 async function assertOnTime(cluster: ClockCluster): Promise<void> {
@@ -175,7 +183,7 @@ test('a replica that was down during the correction catches up and can lead', ()
 
 test('clocks that are corrected at any moment of splits, merges and cross-slot transactions neither revive nor lose a key', async () => {
   for (let seed = 1; seed <= 3; seed++)
-    await withClocks({ seed, slots: 2 }, async (cluster) => {
+    await withClocks({ seed, slots: 2, node: PATIENT_NODE }, async (cluster) => {
       const random = seededRandom(seed);
       const { scheduler, machines } = cluster.sim;
       const expired: string[] = [];

@@ -1,8 +1,8 @@
 /** Resolutions that leaders apply before they are logged. The keys `a` and `b` are in different slots. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Rollback } from '../../src/slot/apply/rollback.js';
-import { RESOLUTION_DELAY_MS } from '../../src/slot/txn/early-resolution.js';
+import { Rollback } from '../../src/slot/checkpoint/rollback.js';
+import { RESOLUTION_DELAY_MS } from '../../src/slot/requests/early-resolution.js';
 import { ASYNC_TABLE } from './async-workload.js';
 import { compareReplicas } from './checks/dumps.js';
 import { entriesLogged } from './cluster-with-client.js';

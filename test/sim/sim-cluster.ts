@@ -266,12 +266,13 @@ export class SimCluster {
 
   /**
    * Returns true if every group has exactly its desired members and one leader, and all replicas have applied
-   * the entire log.
+   * the entire log, and nothing beyond it.
    */
   hasConverged(): boolean {
     if (!this.allHaveLeaders() || !this.allAsDesired()) return false;
     if (this.machines.some(({ node }) => node!.snapshots.active > 0)) return false;
     return this.groupIds().every((groupId) => {
+      if (this.replicasOf(groupId).some((slot) => slot.earlyResolution.isAhead)) return false;
       const statuses = this.replicasOf(groupId).map((slot) => ({
         ...slot.status,
         applied: slot.appliedPosition.index,

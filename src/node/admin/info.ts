@@ -273,7 +273,7 @@ function asyncSection(node: Node): Section {
   return [
     ['async_tables', tables.map(({ name }) => name).join(',')],
     ['async_replicas', String(slots.length)],
-    ['async_replicas_ahead', String(slots.filter((slot) => slot.hasUncommitted).length)],
+    ['async_replicas_ahead', String(slots.filter(({ applier }) => applier.hasUncommitted).length)],
     ['async_rollbacks', String(lostWriteStats.rollbacks)],
     ['async_writes_cut', String(lostWriteStats.writes)],
     ['async_keys_cut', String(lostWriteStats.keys)],

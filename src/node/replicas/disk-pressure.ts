@@ -128,7 +128,7 @@ function needsLittleSpace({ kind, data }: Entry): boolean {
   }
 }
 
-/** An early resolution may take along the deletion of earlier commits' records (`slot/txn/early-resolution.ts`). */
+/** An early resolution may take along the deletion of earlier commits' records (`slot/requests/early-resolution.ts`). */
 function finishesTxn(body: RequestBody): boolean {
   return resolvesPart(body) || (body.kind === 'step' && body.command.kind === 'forgetParts');
 }

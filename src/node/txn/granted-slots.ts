@@ -255,16 +255,14 @@ export class GrantedSlots implements Participants {
     this.check();
     const locals = [...this.joined.values()].filter((participant) => participant instanceof LocalParticipant);
     const confirmation = confirmLeaders(locals);
-    const remotes = [...this.joined].filter(
-      ([, participant]) => participant instanceof RemoteParticipant && !this.confirmed.has(participant),
-    );
-    if (confirmation === undefined && remotes.length === 0) return undefined;
-    // All grants were held when these are sent, so each slot may go on as soon as it has confirmed its own.
-    const releases = remotes.map(async ([groupId]) => {
+    const releases: Promise<void>[] = [];
+    // All grants are held when these are sent, so each slot may go on as soon as it has confirmed its own.
+    for (const [groupId, participant] of this.joined) {
+      if (!(participant instanceof RemoteParticipant) || this.confirmed.has(participant)) continue;
       this.left.add(groupId);
-      const outcome = await this.send(groupId, 'read', { kind: 'release', txnId: this.id });
-      if (outcome.kind !== 'done' || outcome.replies[0]!.kind !== 'array') throw new AttemptLost();
-    });
+      releases.push(participant.confirmAndRelease());
+    }
+    if (confirmation === undefined && releases.length === 0) return undefined;
     return Promise.all([confirmation, ...releases]).then(() => this.check());
   }
 

@@ -95,6 +95,11 @@ export class RemoteParticipant extends FetchedRows implements Participant {
     return this.fetch([]).catch(() => Promise.reject(new AttemptLost()));
   }
 
+  async confirmAndRelease(): Promise<void> {
+    const reply = await this.read({ kind: 'release', txnId: this.txnId });
+    this.onFetched(reply, { heads: [], keys: [] });
+  }
+
   private isMissing(need: PageNeed): boolean {
     if (need.kind !== 'record') return need.kind === 'page';
     return this.lacksRecord(toKeyName(need.key), need.headOnly === true);

@@ -10,7 +10,7 @@
  * - Raft delivers committed entries.
  * - The leader of an async group applies its own entries *early*, as soon as they are in its binlog file.
  *   They settle when Raft delivers them as committed.
- * - After a rollback to a checkpoint (`slot/apply/rollback.ts`), the committed entries after the
+ * - After a rollback to a checkpoint (`slot/checkpoint/rollback.ts`), the committed entries after the
  *   checkpoint are read from the binlog again.
  *
  * Invariants:

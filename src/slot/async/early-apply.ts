@@ -1,6 +1,6 @@
 /**
  * Asynchronous replication. The leader of an async group applies and acknowledges an entry before a quorum
- * has it. If a leader change then loses such entries, they are rolled back (`slot/apply/rollback.ts`) and counted.
+ * has it. If a leader change then loses such entries, they are rolled back (`slot/checkpoint/rollback.ts`) and counted.
  *
  * An async group is a Raft group of a table that is configured for asynchronous replication. An entry is
  * *settled* once it is both applied and committed. The *binlog* is the node's shared write-ahead log.

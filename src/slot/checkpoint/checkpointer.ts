@@ -69,8 +69,8 @@ export interface CheckpointTarget {
   readonly hasUncommitted: boolean;
   /** True if the slot must stall until its state is in the engine, however little of it is dirty. */
   readonly awaitsCheckpoint?: boolean;
-  /** True if the slot cannot be frozen now, but can once the entry that it is about to log is applied. */
-  readonly isAboutToBeFreezable?: boolean;
+  /** Returns true if the slot cannot be frozen now, but has logged the entry after which it can. */
+  prepareToFreeze?(): boolean;
   freeze(): { readonly frozen: Layer; readonly meta: StateMeta } | undefined;
   /** Called once the frozen state is in the engine. */
   onCheckpointed(meta: StateMeta, stateId: number): void;
@@ -89,8 +89,8 @@ const LOW_DISK_UNDO_BYTES_MAX = 16 * 1024 * 1024;
  * between two entries.
  */
 const MISSED_ROUNDS_MAX = 3;
-/** How long a round waits for the slots that are about to be freezable, and how often it checks them. */
-const FREEZE_WAIT_MS = { max: 200, poll: 5 };
+/** How long a round waits for the slots that are preparing to be frozen, and how often it checks them. */
+const FREEZE_WAIT_MS = { max: 100, poll: 5 };
 /**
  * `shouldStallWrites` sums the node's dirty bytes once per this many calls. The interval grows by one call
  * for every four slots.
@@ -438,7 +438,7 @@ export class Checkpointer {
     const remaining = new Set(this.slots);
     this.remaining = remaining;
     for (let waitedMs = 0; waitedMs < FREEZE_WAIT_MS.max; waitedMs += FREEZE_WAIT_MS.poll) {
-      if (!remaining.values().some((slot) => slot.isAboutToBeFreezable)) break;
+      if ([...remaining].filter((slot) => slot.prepareToFreeze?.()).length === 0) break;
       await pause(this.env, FREEZE_WAIT_MS.poll);
     }
     const previouslyMissed = this.missedRounds;

@@ -49,7 +49,7 @@ export class Freezer {
 
   /**
    * Freezes the state if necessary, and returns it if it may be written now. `durableIndex` is the applied
-   * index of the last checkpoint. A state that is ahead of its log (`slot/txn/early-resolution.ts`) is not frozen.
+   * index of the last checkpoint. A state that is ahead of its log (`slot/requests/early-resolution.ts`) is not frozen.
    */
   freeze(
     durableIndex: number,

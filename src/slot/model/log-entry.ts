@@ -25,7 +25,7 @@ import { changesInterval, type DigestStep } from './internal-commands.js';
 import { decodeArgv, decodeList, encodeArgv } from './list-codec.js';
 import { decodeReceipts, encodeReceipts, maxReceiptBytes, type Receipt } from './receipts.js';
 import type { RequestBody } from './request-body.js';
-import { bodyFromCommands, bodyToCommands } from './request-body-codec.js';
+import { bodyFromCommands, bodyToCommands, isEncodedVerbatim } from './request-body-codec.js';
 
 export const ENTRY_VERSION = 1;
 const ENTRY_VERSION_WITH_RECEIPTS = 2;
@@ -83,6 +83,11 @@ export function decodeEntry(bytes: Buffer): CommandEntry {
   return receipts === undefined
     ? { featureLevel, timeMs, seedHigh, seedLow, bodies }
     : { featureLevel, timeMs, seedHigh, seedLow, bodies, receipts };
+}
+
+/** Returns true if encoding and decoding the entry would yield an equal one, so that its proposer need not decode it. */
+export function isDecodedVerbatim({ bodies }: CommandEntry): boolean {
+  return bodies.every(isEncodedVerbatim);
 }
 
 /** Reads an entry's timestamp without decoding its commands. */

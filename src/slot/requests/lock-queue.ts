@@ -191,7 +191,7 @@ export class LockQueue<R> {
     // target slot, for which the merge waits in turn.
     if (lockRequest !== undefined && this.slot.state.ownership.isMergingAway) return reject(entry, 'timeout');
     if (this.mayPass(entry)) return this.pass(entry);
-    // The leader may have released the lock long before it logs that (`slot/txn/early-resolution.ts`).
+    // The leader may have released the lock long before it logs that (`slot/requests/early-resolution.ts`).
     if (entry.pending.request.allowFollowerRead && !this.slot.isLeader) return reject(entry, 'notLeader');
     const { busyReason } = this.grants;
     if (

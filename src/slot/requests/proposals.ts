@@ -14,9 +14,11 @@
  * `slot/slot.ts` decides when the leader may propose, `slot/requests/write-throttle.ts` paces the writes under
  * backpressure, and `slot/requests/request-tracker.ts` tracks the proposed writes.
  */
+
 import type { Raft } from '../../raft/raft.js';
 import { STAGE } from '../../runtime/loop-stages.js';
-import { type InternalCommand, isOnlyPart } from '../model/internal-commands.js';
+import { pushAll } from '../../util/lists.js';
+import { completesTxn, type InternalCommand, isOnlyPart } from '../model/internal-commands.js';
 import {
   argumentCountOf,
   type CommandEntry,
@@ -127,6 +129,18 @@ export class Proposals<R> implements ClockEntryProposer {
     if (this.needsClockEntry) this.propose([]);
   }
 
+  /** Proposes only what unlocks keys, ahead of the other queued writes, which use none of those keys. */
+  proposeReleases(): void {
+    const releases = this.requests.extractQueued(
+      ({ request: { body } }) => body.kind === 'step' && completesTxn(body.command),
+    );
+    for (const write of releases) {
+      this.batchSize.bytes = maxEncodedBytes(write.request.body);
+      this.batchSize.argumentCount = 1;
+      this.propose([write]);
+    }
+  }
+
   /** No entry may come between a part and the state that its transaction has read. Returns false if one has to wait. */
   private proposePart(): boolean {
     const followsIndex = this.requests.firstQueued?.followsIndex;
@@ -196,7 +210,7 @@ export class Proposals<R> implements ClockEntryProposer {
     );
     const bodies = writes.map((write) => write.request.body);
     const resolution = this.mayCarryResolution(bodies) ? this.slot.earlyResolution.unlogged : undefined;
-    if (resolution !== undefined) bodies.push(...resolution);
+    if (resolution !== undefined) pushAll(bodies, resolution);
     const entry = this.entryOf(timeMs, bodies, receiptsFor(writes));
     const result = resolution === undefined ? this.append(entry) : this.appendEntry(entry);
     if (result.kind === 'accepted') {

@@ -142,6 +142,13 @@ export class RequestTracker<R> {
     return this.queued.splice(0, count);
   }
 
+  /** Removes the matching writes from the queue. */
+  extractQueued(matches: (write: PendingWrite<R>) => boolean): PendingWrite<R>[] {
+    const extracted = this.queued.filter(matches);
+    this.queued = this.queued.filter((write) => !matches(write));
+    return extracted;
+  }
+
   /** Returns writes from `takeQueued` to the head of the queue, because they could not be appended. */
   requeueWrites(writes: readonly PendingWrite<R>[]): void {
     this.queued = [...writes, ...this.queued];
@@ -484,9 +491,7 @@ export class RequestTracker<R> {
       if (limitMs > nowMs) this.nextDeadlineMs = Math.min(this.nextDeadlineMs, limitMs);
       return limitMs <= nowMs;
     };
-    const timedOutWrites = this.queued.filter(isTimedOut);
-    this.queued = this.queued.filter((write) => !isTimedOut(write));
-    this.rejectWrites(timedOutWrites, 'timeout');
+    this.rejectWrites(this.extractQueued(isTimedOut), 'timeout');
     for (const { writes } of this.logged)
       for (const write of writes.filter(isTimedOut)) {
         this.rejectReadsBefore(write);

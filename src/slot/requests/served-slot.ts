@@ -75,7 +75,7 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
     readonly activeExpiry: ActiveExpiry;
     readonly proposals: { readonly hasWork: boolean };
   };
-  /** See `slot/txn/early-resolution.ts`. */
+  /** See `slot/requests/early-resolution.ts`. */
   readonly earlyResolution: {
     readonly unlogged: readonly RequestBody[] | undefined;
     lastChangeAt(index: number): number;

@@ -84,7 +84,7 @@ function locksInRecord(
 export class KeyLocks {
   /** The transaction that holds this leader's grant (`slot/requests/grants.ts`). */
   grantee: string | undefined;
-  /** The transaction whose resolution is applied, but not committed (`slot/txn/early-resolution.ts`). */
+  /** The transaction whose resolution is applied, but not committed (`slot/requests/early-resolution.ts`). */
   resolvedEarly: string | undefined;
   /** The applied locks, by transaction id. */
   private readonly applied = new LockTable<string>();

@@ -41,10 +41,12 @@ const mayRollBack = new WeakSet<NodeSlot>();
  */
 export function settledIndex(slot: NodeSlot): number {
   if (slot.descriptor.isAsync) return raftState(slot).log.appliedIndex;
+  if (slot.earlyResolution.isAhead) mayRollBack.add(slot);
+  if (!mayRollBack.has(slot)) return slot.appliedPosition.index;
   const { applier, earlyResolution } = slot;
-  if (earlyResolution.isAhead) mayRollBack.add(slot);
-  else if (!slot['rollback'].isRunning && !applier.isCatchingUp) mayRollBack.delete(slot);
-  return mayRollBack.has(slot) ? Math.max(applier.index, applier.settledIndex) : applier.index;
+  if (!earlyResolution.isAhead && !slot['rollback'].isRunning && !applier.isCatchingUp)
+    mayRollBack.delete(slot);
+  return Math.max(applier.index, applier.settledIndex);
 }
 
 /**

@@ -17,13 +17,15 @@ import { EntryExecution } from '../apply/entry-execution.js';
 import type { ResolveCommand } from '../model/internal-commands.js';
 import { type CommandEntry, encodeEntry } from '../model/log-entry.js';
 import { internalBatch, type RequestBody } from '../model/request-body.js';
-import type { ServedSlot } from '../requests/served-slot.js';
-import { decodePartRecord, UNRESOLVED_PREFIX } from './part.js';
+import { decodePartRecord, UNRESOLVED_PREFIX } from '../txn/part.js';
+import type { ServedSlot } from './served-slot.js';
 
 /** A resolution that no other entry has carried for this long gets its own. */
 export const RESOLUTION_DELAY_MS = 100;
 /** A larger part is applied only while the iteration of the event loop has time left. */
 const SMALL_PART_BYTES = 16 * 1024;
+/** Keeps the entry small enough for a nearly full disk (`node/replicas/disk-pressure.ts`). */
+const FORGOTTEN_TXNS_MAX = 400;
 
 /** `index` and `term` are those of the entry that must have the resolution. */
 interface Resolution extends LogPosition {
@@ -101,10 +103,10 @@ export class EarlyResolution<R> {
    * still never come, so the caller must ask again while the records exist.
    */
   tryForget(txnIds: readonly string[]): boolean {
-    const { isInUse } = this;
+    const mayWait = this.isInUse && txnIds.length <= FORGOTTEN_TXNS_MAX;
     this.isInUse = false;
-    this.forget = isInUse ? internalBatch({ kind: 'forgetParts', txnIds }) : undefined;
-    return isInUse;
+    this.forget = mayWait ? internalBatch({ kind: 'forgetParts', txnIds }) : undefined;
+    return mayWait;
   }
 
   private readonly checkDelay = (): void => {
@@ -120,7 +122,7 @@ export class EarlyResolution<R> {
    */
   logAlone(): void {
     const { unlogged, slot } = this;
-    if (unlogged === undefined) return;
+    if (unlogged === undefined || slot.isClosed) return;
     const result = slot.raft.propose(encodeEntry(this.entryOf(unlogged)), slot.env.monotonicMs());
     if (result.kind !== 'accepted') return;
     this.onLogged(result.index);

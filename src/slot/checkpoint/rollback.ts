@@ -1,17 +1,17 @@
 /**
  * Rolls a replica's state back to its last checkpoint, because the state has changes that the log turns out not to
- * have (`slot/async/early-apply.ts` and `slot/txn/early-resolution.ts`). A checkpoint never contains such changes. The
+ * have (`slot/async/early-apply.ts` and `slot/requests/early-resolution.ts`). A checkpoint never contains such changes. The
  * applier then reads the committed entries after it from the binlog again.
  */
 import type { Engine } from '../../storage/engine/engine.js';
 import { invariant } from '../../util/assert.js';
-import type { Checkpointer } from '../checkpoint/checkpointer.js';
-import type { Freezer } from '../checkpoint/freezer.js';
-import type { StoredState } from '../checkpoint/stored-states.js';
+import type { Applier } from '../apply/applier.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from '../state/pool/resident.js';
 import type { SlotState } from '../state/slot-state.js';
-import type { Applier } from './applier.js';
+import type { Checkpointer } from './checkpointer.js';
+import type { Freezer } from './freezer.js';
+import type { StoredState } from './stored-states.js';
 
 /** The members of `Slot` that this file uses. */
 export interface RollbackDeps {
@@ -21,6 +21,7 @@ export interface RollbackDeps {
   readonly clock: SlotClock;
   readonly applier: Pick<Applier<unknown>, 'settledIndex' | 'abortExecution' | 'rollBackTo'>;
   readonly freezer: Freezer;
+  readonly earlyResolution: { clear(): void };
   /** Undefined if there is no checkpoint yet, in which case a rollback starts from an empty state. */
   readonly stored: StoredState | undefined;
   readonly isClosed: boolean;
@@ -41,6 +42,7 @@ export class Rollback {
     if (this.isRunning) return;
     this.isRunning = true;
     deps.applier.abortExecution();
+    deps.earlyResolution.clear();
     deps.disks.checkpointer.exclusive(() => this.run()).catch((error) => deps.fatal(error));
   }
 
