@@ -30,6 +30,9 @@ export function putFence(txn: Txn, { phase, restoreId }: Fence): void {
 
 /** Called for every client command. */
 export function isFenced(view: View): boolean {
-  const bytes = view.internal(FENCE_RECORD);
-  return bytes !== undefined && bytes[0] !== RELEASED;
+  return isClosedBy(view.internal(FENCE_RECORD));
+}
+
+export function isClosedBy(fence: Buffer | undefined): boolean {
+  return fence !== undefined && fence[0] !== RELEASED;
 }

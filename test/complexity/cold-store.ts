@@ -17,7 +17,7 @@ import { Execution } from '../../src/node/txn/execution.js';
 import { FetchBudget } from '../../src/node/txn/fetched-rows.js';
 import type { Participants } from '../../src/node/txn/participant.js';
 import { collectKeys, noKeys } from '../../src/node/txn/pending-txn.js';
-import { RemoteParticipant } from '../../src/node/txn/remote-participant.js';
+import { RemoteParticipant, RequestedKeys } from '../../src/node/txn/remote-participant.js';
 import type { TableTxn } from '../../src/node/txn/table-txn.js';
 import { array, bulk, integer, NULL, type Reply } from '../../src/resp/reply.js';
 import { type Env, silentLog, yieldToEventLoop } from '../../src/runtime/env.js';
@@ -180,6 +180,7 @@ export class ColdSlot {
       async (_kind, command) => ({ kind: 'done', replies: [await this.fetch(command)] }),
       false,
       new FetchBudget(Number.POSITIVE_INFINITY),
+      new RequestedKeys(),
     );
     const participants: Participants = {
       logsEffects: true,

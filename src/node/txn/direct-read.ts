@@ -27,56 +27,132 @@ const PRELOADED_UNITS = 32;
 /** Writes can keep a unit from ever finding all its pages in memory. It then runs under grants. */
 const LOADS_PER_UNIT_MAX = 16;
 
+/** The requests that arrive together share their setup and their confirmation, up to this many. */
+const BATCH_READS_MAX = 32;
+
 export type ReadResult =
-  | { readonly kind: 'done'; readonly replies: readonly Reply[]; readonly slotCount: number }
+  | { readonly kind: 'done'; readonly replies: readonly Reply[]; readonly spansSlots: boolean }
   | { readonly kind: 'refused'; readonly reason: Refused['reason'] }
   /** `writes` means that a script has tried to change something. */
   | { readonly kind: 'needsGrants' | 'writes' };
 
-export async function readDirectly(
+interface Read {
+  readonly txn: PendingTxn;
+  done(result: ReadResult): void;
+}
+
+export interface DirectReadsDeps {
+  readonly replicas: Replicas;
+  executionDeps(): ExecutionDeps;
+  topology(): TopologyView;
+  fatal(error: unknown): void;
+}
+
+const NEEDS_GRANTS = { kind: 'needsGrants' } as const;
+
+export class DirectReads {
+  /** The batch that has not started yet. */
+  private open: { readonly deps: ExecutionDeps; readonly reads: Read[] } | undefined;
+
+  constructor(private readonly node: DirectReadsDeps) {}
+
+  add(read: Read): void {
+    const { anchor, tables } = read.txn;
+    // A batch has the scripts of one table, and does not wait for the disk.
+    if (tables !== '' || !anchor.state.isFullyCached) return this.start(this.node.executionDeps(), [read]);
+    const { open } = this;
+    const fits =
+      open?.deps.topology === this.node.topology() &&
+      open.reads[0]!.txn.anchor.descriptor.tableId === anchor.descriptor.tableId &&
+      open.reads.length < BATCH_READS_MAX;
+    if (fits) return void open.reads.push(read);
+    const batch = { deps: this.node.executionDeps(), reads: [read] };
+    this.open = batch;
+    queueMicrotask(() => {
+      if (this.open === batch) this.open = undefined;
+      this.start(batch.deps, batch.reads);
+    });
+  }
+
+  private start(deps: ExecutionDeps, reads: readonly Read[]): void {
+    this.run(deps, reads).catch(this.node.fatal);
+  }
+
+  private async run(deps: ExecutionDeps, reads: readonly Read[]): Promise<void> {
+    const slots = new ReadableSlots(this.node.replicas, deps.topology);
+    const execution = new Execution(deps, slots, 0, true);
+    const { journal } = execution;
+    const served: [Read, ReadResult][] = [];
+    try {
+      for (const read of reads) {
+        if (read !== reads[0] && isLoopBudgetSpent(deps.env)) await yieldToEventLoop(deps.env);
+        const { position } = journal;
+        let result: ReadResult | undefined;
+        try {
+          result = await runUnits(deps, execution, slots, read.txn, reads.length === 1);
+        } catch (error) {
+          result = toResult(error);
+        }
+        if (result?.kind === 'done') served.push([read, result]);
+        else {
+          journal.rollBack(position);
+          if (result === undefined) this.start(deps, [read]);
+          else read.done(result);
+        }
+      }
+      const confirmation = served.length > 0 ? slots.confirm() : undefined;
+      if (confirmation !== undefined) await confirmation;
+      journal.commit();
+    } catch (error) {
+      for (const item of served) item[1] = toResult(error);
+      if (served.length === 0) throw error;
+    } finally {
+      journal.rollBack();
+      slots.release();
+    }
+    for (const [read, result] of served) read.done(result);
+  }
+}
+
+/** Returns undefined if the request needs a load, but may not wait for one. */
+async function runUnits(
   deps: ExecutionDeps,
-  replicas: Replicas,
+  execution: Execution,
+  slots: ReadableSlots,
   txn: PendingTxn,
-): Promise<ReadResult> {
-  const slots = new ReadableSlots(replicas, deps.topology);
-  const execution = new Execution(deps, slots, 0, true);
+  mayLoad: boolean,
+): Promise<ReadResult | undefined> {
   const replies: Reply[] = [];
   const budget = new ReplyBudget();
-  try {
-    // Scripts and functions are looked up in the anchor.
-    if (slots.find(txn.anchor.descriptor.groupId) === undefined) return { kind: 'needsGrants' };
-    for (const [at, unit] of txn.units.entries()) {
-      if (at > 0 && budget.isSpent(replies)) break;
-      if (at > 0 && isLoopBudgetSpent(deps.env)) await yieldToEventLoop(deps.env);
-      const loading =
-        at % PRELOADED_UNITS === 0 && slots.preload(deps, txn.units.slice(at, at + PRELOADED_UNITS));
-      if (loading) await loading;
-      const { position } = execution.journal;
-      for (let loads = 0, fault = tryUnit(execution, unit, txn, replies); fault !== undefined; loads++) {
-        if (fault instanceof Promise) await fault.then(() => Promise.reject(new Blocked()));
-        else if (slots.hasMissed && fault.needs[0]!.kind !== 'log') return { kind: 'needsGrants' };
-        else if (fault.needs[0]!.kind === 'log' || loads === LOADS_PER_UNIT_MAX) throw fault;
-        else await execution.loadFor(fault);
-        fault = tryUnit(execution, unit, txn, replies);
-      }
-      if (!budget.dropsLast(replies, unit.length)) continue;
-      execution.journal.rollBack(position);
-      break;
+  // Scripts and functions are looked up in the anchor.
+  if (!slots.startRequest(txn.anchor.descriptor.groupId)) return NEEDS_GRANTS;
+  for (const [at, unit] of txn.units.entries()) {
+    if (at > 0 && budget.isSpent(replies)) break;
+    if (at > 0 && isLoopBudgetSpent(deps.env)) await yieldToEventLoop(deps.env);
+    const loading =
+      mayLoad && at % PRELOADED_UNITS === 0 && slots.preload(deps, txn.units.slice(at, at + PRELOADED_UNITS));
+    if (loading) await loading;
+    const { position } = execution.journal;
+    for (let loads = 0, fault = tryUnit(execution, unit, txn, replies); fault !== undefined; loads++) {
+      if (fault instanceof Promise) await fault.then(() => Promise.reject(new Blocked()));
+      else if (slots.hasMissed && fault.needs[0]!.kind !== 'log') return NEEDS_GRANTS;
+      else if (fault.needs[0]!.kind === 'log' || loads === LOADS_PER_UNIT_MAX) throw fault;
+      else if (mayLoad) await execution.loadFor(fault);
+      else return undefined;
+      fault = tryUnit(execution, unit, txn, replies);
     }
-    const confirmation = slots.confirm();
-    if (confirmation !== undefined) await confirmation;
-    execution.journal.commit();
-    return { kind: 'done', replies, slotCount: slots.count };
-  } catch (error) {
-    if (error instanceof Refused) return { kind: 'refused', reason: error.reason };
-    if (error instanceof PageFault)
-      return { kind: error.needs[0]!.kind === 'log' ? 'writes' : 'needsGrants' };
-    if (error instanceof Blocked || error instanceof AttemptLost) return { kind: 'needsGrants' };
-    throw error;
-  } finally {
-    execution.journal.rollBack();
-    slots.release();
+    if (!budget.dropsLast(replies, unit.length)) continue;
+    execution.journal.rollBack(position);
+    break;
   }
+  return { kind: 'done', replies, spansSlots: slots.spansSlots };
+}
+
+function toResult(error: unknown): ReadResult {
+  if (error instanceof Refused) return { kind: 'refused', reason: error.reason };
+  if (error instanceof PageFault) return error.needs[0]!.kind === 'log' ? { kind: 'writes' } : NEEDS_GRANTS;
+  if (error instanceof Blocked || error instanceof AttemptLost) return NEEDS_GRANTS;
+  throw error;
 }
 
 /** Returns what has interrupted the unit, if anything. After a promise, its replies are of no use. */
@@ -99,8 +175,11 @@ function tryUnit(
 class ReadableSlots implements Participants {
   readonly logsEffects = true;
   readonly stampMs = 0;
-  /** True once a slot could not be read. */
+  /** True once the current request could not read a slot. */
   hasMissed = false;
+  /** True once it has used another slot than its anchor. */
+  spansSlots = false;
+  private anchorId = 0;
   private readonly used = new Map<number, LocalParticipant>();
 
   constructor(
@@ -108,13 +187,18 @@ class ReadableSlots implements Participants {
     private readonly topology: TopologyView,
   ) {}
 
-  get count(): number {
-    return this.used.size;
+  /** Returns false if the anchor cannot be read. */
+  startRequest(anchorId: number): boolean {
+    this.anchorId = anchorId;
+    this.hasMissed = false;
+    this.spansSlots = false;
+    return this.find(anchorId) !== undefined;
   }
 
   find(groupId: number): Participant | undefined {
     const participant = this.findReadable(groupId);
     this.hasMissed ||= participant === undefined;
+    this.spansSlots ||= groupId !== this.anchorId;
     return participant;
   }
 

@@ -29,8 +29,8 @@ import {
 import {
   ignoreRejection,
   RemoteParticipant,
+  RequestedKeys,
   ROWS_PER_FETCH_MAX,
-  withoutRepeats,
 } from './remote-participant.js';
 import type { SlotAvailability } from './slot-availability.js';
 import type { TxnNode } from './txn-node.js';
@@ -182,7 +182,8 @@ export class GrantedSlots implements Participants {
   ): Promise<Rejection | undefined> {
     const { id: txnId, startedAtMs } = this;
     this.asked.set(groupId, undefined);
-    const distinct = withoutRepeats(wanted);
+    const requested = new RequestedKeys();
+    const distinct = requested.add(wanted);
     const keys = distinct.keys.length + distinct.heads.length <= ROWS_PER_FETCH_MAX ? distinct : NO_KEYS;
     if (keys === distinct) this.sentKeys.add(wanted);
     const body = internalBatch({ kind: 'grant', txnId, startedAtMs, isAlone, countsKeys, ...keys });
@@ -215,6 +216,7 @@ export class GrantedSlots implements Participants {
       send,
       isByRange(this.topology.locate(groupId)!.table),
       this.budget,
+      keys === distinct ? requested : new RequestedKeys(),
     );
     if (outcome.kind === 'done')
       await Promise.try(() => participant.onFetched(outcome.replies[0]!, keys)).catch(ignoreRejection);

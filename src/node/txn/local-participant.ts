@@ -1,6 +1,6 @@
 /** A participant that this node leads. The transaction reads its buffer pool directly, and pins what it has loaded. */
 
-import { isFenced } from '../../bulk-load/fence.js';
+import { FENCE_RECORD, isClosedBy } from '../../bulk-load/fence.js';
 import { RESTORING } from '../../bulk-load/state-machine.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import { internalBatch, type WatchedKeys } from '../../slot/model/request-body.js';
@@ -26,8 +26,9 @@ import {
 export class LocalParticipant implements Participant {
   readonly term: number;
   private readonly stateId: number;
-  private readonly progress = new LoadProgress();
-  private readonly view: ReadView;
+  /** Most transactions need only cached records, and so neither of these. */
+  private lazyProgress: LoadProgress | undefined;
+  private lazyView: ReadView | undefined;
   private hasPins = false;
 
   /** A transaction that only reads has no grant, and ignores shared locks. */
@@ -37,7 +38,20 @@ export class LocalParticipant implements Participant {
   ) {
     this.term = slot.raft.term;
     this.stateId = slot.state.stateId;
-    this.view = new ReadView(slot.state, 0, this.progress, 0);
+  }
+
+  private get progress(): LoadProgress {
+    this.lazyProgress ??= new LoadProgress();
+    return this.lazyProgress;
+  }
+
+  private get view(): ReadView {
+    this.lazyView ??= new ReadView(this.slot.state, 0, this.progress, 0);
+    return this.lazyView;
+  }
+
+  private get isFenced(): boolean {
+    return isClosedBy(this.slot.state.internal.get(FENCE_RECORD));
   }
 
   /** False after an election, a split or a merge. */
@@ -51,7 +65,7 @@ export class LocalParticipant implements Participant {
 
   get keyCount(): number | undefined {
     const { locks, keys } = this.slot.state;
-    return this.isReadOnly || !locks.hasNoLockHolders || isFenced(this.view) ? undefined : keys;
+    return this.isReadOnly || !locks.hasNoLockHolders || this.isFenced ? undefined : keys;
   }
 
   hasRecord(name: string, isHeadEnough: boolean): boolean {
@@ -61,7 +75,7 @@ export class LocalParticipant implements Participant {
   record(key: Buffer, name: string, isHeadEnough: boolean): CompactRecord | undefined {
     const cached = this.find(name, isHeadEnough) ?? this.loadOrFault(key, name, isHeadEnough);
     if (cached === 'absent') return undefined;
-    this.progress.restarts?.onRecord(name, cached.record);
+    this.lazyProgress?.restarts?.onRecord(name, cached.record);
     return cached.record;
   }
 
@@ -96,12 +110,12 @@ export class LocalParticipant implements Participant {
 
   internal(name: string): { readonly value: Buffer | undefined } | undefined {
     const { locks, internal } = this.slot.state;
-    const isLocked = isFenced(this.view) || (!locks.isEmpty && locks.blocksRead(INTERNALS_LOCK));
+    const isLocked = this.isFenced || (!locks.isEmpty && locks.blocksRead(INTERNALS_LOCK));
     return isLocked ? undefined : { value: internal.get(name) };
   }
 
   async loadInternal(name: string): Promise<void> {
-    if (isFenced(this.view)) throw new Refused(RESTORING);
+    if (this.isFenced) throw new Refused(RESTORING);
     if (this.internal(name) === undefined) throw new Blocked();
   }
 
@@ -117,7 +131,7 @@ export class LocalParticipant implements Participant {
   async load(needs: readonly PageNeed[], { weight, readBytesMax }: LoadLimits): Promise<void> {
     const { slot, progress } = this;
     const [first] = needs;
-    if (isFenced(this.view)) throw new Refused(RESTORING);
+    if (this.isFenced) throw new Refused(RESTORING);
     if (first?.kind === 'record' && this.isLocked(toKeyName(first.key))) throw new Blocked();
     if (first?.kind === 'range' && this.keyCount === undefined) throw new Blocked();
     if (first?.kind === 'range' && first.scanRange.count === 0) return;
@@ -161,7 +175,7 @@ export class LocalParticipant implements Participant {
   /** A slot that is being restored counts as locked, so that `load` reports it. */
   private isLocked(name: string): boolean {
     const { locks } = this.slot.state;
-    if (isFenced(this.view)) return true;
+    if (this.isFenced) return true;
     return !locks.isEmpty && (this.isReadOnly ? locks.blocksRead(name) : locks.blocksWrite(name));
   }
 }

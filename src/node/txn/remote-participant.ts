@@ -4,6 +4,7 @@ import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import { toKeyName } from '../../slot/model/key-encoding.js';
 import type { WatchedKeys } from '../../slot/model/request-body.js';
 import type { PageNeed, ScanRange } from '../../slot/model/txn.js';
+import { hashKey } from '../../slot/state/pool/name-hash.js';
 import type { PageId } from '../../slot/state/pool/page-pool.js';
 import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import type { RouteOutcome } from '../routing/route.js';
@@ -27,6 +28,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
     private readonly send: (kind: 'read' | 'write', command: InternalCommand) => Promise<RouteOutcome>,
     isByRange: boolean,
     budget: FetchBudget,
+    private readonly requested: RequestedKeys,
   ) {
     super(isByRange, budget);
   }
@@ -49,7 +51,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
   }
 
   preload(declared: DeclaredKeys): Promise<void> | undefined {
-    const { keys, heads } = withoutRepeats(declared, (name, headOnly) => this.lacksRecord(name, headOnly));
+    const { keys, heads } = this.requested.add(declared);
     const needs = [
       ...keys.map((key): PageNeed => ({ kind: 'record', key, headOnly: false })),
       ...heads.map((key): PageNeed => ({ kind: 'record', key, headOnly: true })),
@@ -102,11 +104,8 @@ export class RemoteParticipant extends FetchedRows implements Participant {
 
   private isMissing(need: PageNeed): boolean {
     if (need.kind !== 'record') return need.kind === 'page';
-    return this.lacksRecord(toKeyName(need.key), need.headOnly === true);
-  }
-
-  private lacksRecord(name: string, isHeadEnough: boolean): boolean {
-    return !this.hasRecord(name, isHeadEnough) && !this.locked.has(name);
+    const name = toKeyName(need.key);
+    return !this.hasRecord(name, need.headOnly === true) && !this.locked.has(name);
   }
 
   private async fetchAll(needs: readonly PageNeed[]): Promise<void> {
@@ -152,18 +151,22 @@ export class RemoteParticipant extends FetchedRows implements Participant {
   }
 }
 
-/** The commands of a batch often share keys, whose rows are fetched only once. */
-export function withoutRepeats(
-  { keys, heads }: DeclaredKeys,
-  isWanted = (_name: string, _isHead: boolean): boolean => true,
-): DeclaredKeys {
-  const names = new Set<string>();
-  const isNew = (name: string, isHead: boolean): boolean =>
-    names.size < names.add(name).size && isWanted(name, isHead);
-  return {
-    keys: keys.filter((key) => isNew(toKeyName(key), false)),
-    heads: heads.filter((key) => isNew(toKeyName(key), true)),
-  };
+/**
+ * The declared keys that a slot has been asked for. The commands of a batch often share keys, whose rows are fetched only
+ * once. Only hashes are kept, because a key that is left out by mistake is fetched when a command needs it.
+ */
+export class RequestedKeys {
+  private readonly hashes = new Set<number>();
+
+  /** Adds the keys, and returns those that are new. */
+  add({ keys, heads }: DeclaredKeys): DeclaredKeys {
+    const { hashes } = this;
+    const isNew = (hash: number): boolean => hashes.size < hashes.add(hash).size;
+    return {
+      keys: keys.filter((key) => isNew(hashKey(key))),
+      heads: heads.filter((key) => !hashes.has(hashKey(key)) && isNew(~hashKey(key))),
+    };
+  }
 }
 
 function numberIn(reply: Reply): number | undefined {

@@ -11,7 +11,7 @@ import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import type { Reply } from '../../resp/reply.js';
 import { type Env, every, type Timer } from '../../runtime/env.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
-import { isByRange } from '../../slot/model/table-layout.js';
+import { groupIdOfKey, isByRange } from '../../slot/model/table-layout.js';
 import type { Notice } from '../../slot/model/txn.js';
 import { ReadOnlyFastPath } from '../../slot/read-only-fast-path.js';
 import type { SlotRequest } from '../../slot/requests/request.js';
@@ -28,7 +28,7 @@ import type { RouteOutcome } from '../routing/route.js';
 import type { Router } from '../routing/router.js';
 import type { CommandCosts } from '../stats/command-costs.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { readDirectly } from './direct-read.js';
+import { DirectReads, type ReadResult } from './direct-read.js';
 import type { ExecutionDeps } from './execution.js';
 import { GrantedSlots } from './granted-slots.js';
 import { LibraryStates } from './library-states.js';
@@ -78,6 +78,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
   readonly fatal: (reason: unknown) => void;
   readonly libraryStates: LibraryStates;
   private readonly queues = new Map<number, TxnQueue>();
+  private readonly directReads = new DirectReads(this);
   private readonly availability: SlotAvailability;
   private readonly recovery: PartRecovery;
   private readonly twoPhase: TwoPhaseProtocol;
@@ -164,8 +165,8 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
       },
     };
     const scripts = this.findScriptsToTry(distTxn);
-    if (scripts === undefined) this.enqueue(txn);
-    else this.read(txn, scripts).catch(this.fatal);
+    if (scripts === undefined || this.isKnownToNeedOtherNode(txn, topology)) this.enqueue(txn);
+    else this.directReads.add({ txn, done: (result) => this.onRead(txn, scripts, result) });
   }
 
   /**
@@ -185,13 +186,24 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     return names;
   }
 
-  private async read(txn: PendingTxn, scripts: readonly string[]): Promise<void> {
-    const result = await readDirectly(this.executionDeps(), this.replicas, txn);
+  /** A direct read that fails is expensive. The check costs something too, so it is made only while the queue is in use. */
+  private isKnownToNeedOtherNode({ anchor, units }: PendingTxn, topology: TopologyView): boolean {
+    if (this.queues.get(anchor.descriptor.tableId)?.isIdle !== false) return false;
+    const isRemote = (tableId: number, key: Buffer): boolean =>
+      this.replicas.get(groupIdOfKey(topology.tableById(tableId)!, key))?.isLeader !== true;
+    return units.some((unit) =>
+      unit.some(({ tableId, argv }) =>
+        this.deps.stateMachine.keys(argv).some((key) => isRemote(tableId, key)),
+      ),
+    );
+  }
+
+  private onRead(txn: PendingTxn, scripts: readonly string[], result: ReadResult): void {
     if (result.kind === 'refused') return refuse(txn, result.reason);
     if (result.kind === 'writes') for (const name of scripts) this.readOnlyFastPath.recordWrite(name);
     if (result.kind !== 'done') return this.enqueue(txn);
     for (const name of scripts) this.readOnlyFastPath.recordReadOnly(name);
-    if (result.slotCount > 1) {
+    if (result.spansSlots) {
       this.replicas.stats.crossSlotTxns++;
       this.deps.node.view.costs.countCrossSlotReads(txn.anchor.descriptor.groupId, result.replies.length);
     }
