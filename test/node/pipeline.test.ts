@@ -260,3 +260,20 @@ test('in any order of events, each command gets one reply, and those that run do
   });
   await fc.assert(property, { numRuns: 100 });
 });
+
+test('a command that a local slot rejects at once becomes a transaction if its keys now span slots', async () => {
+  const harness = withLeader(SELF);
+  const bodies: string[] = [];
+  harness.setTable({ ...TABLE, slots: 1, groups: TABLE.groups.slice(0, 1) });
+  harness.onLocal = (call) => {
+    const { body } = call.request;
+    bodies.push(body.kind);
+    if (body.kind === 'distTxn') return completePrefix(call, body.commands.length);
+    harness.setTable(TABLE);
+    call.request.done({ kind: 'rejected', reason: 'moved' });
+  };
+  harness.pipeline.runTask((end) => queueMicrotask(end));
+  await send(harness, 'MSET a 1 b 1', 'MSET a 2 b 2');
+  assert.deepEqual(bodies, ['pipelined', 'distTxn']);
+  assert.deepEqual(harness.replies, ['MSET a 1 b 1 -> ok', 'MSET a 2 b 2 -> ok']);
+});

@@ -13,6 +13,7 @@
  */
 import type { Interval } from '../../slot/model/position.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
+import { invariant } from '../../util/assert.js';
 import { Queue } from '../../util/queue.js';
 import { Completions } from './completions.js';
 import type { ReadReplies } from './forwarder.js';
@@ -187,7 +188,9 @@ export class Pipeline {
       count++;
     }
     if (isOneSlot) {
-      for (; count > 0 && this.moved.length === 0 && this.groupOfNext === first.groupId; count--)
+      // A local slot may reject the first unit at once, which plans it again.
+      const { groupId } = first;
+      for (; count > 0 && this.moved.length === 0 && this.groupOfNext === groupId; count--)
         this.sendToSlot(this.waiting.shift() as Unit);
       return;
     }
@@ -238,7 +241,8 @@ export class Pipeline {
   private sendToSlot(unit: Unit): void {
     const { tracer } = this.router;
     if (tracer?.current !== unit.span) return tracer!.resume(unit.span, () => this.sendToSlot(unit));
-    const groupId = unit.groupId!;
+    const { groupId } = unit;
+    if (groupId === undefined) invariant(false, 'a unit that needs a transaction was sent to a slot');
     if (this.hasFailedSlot(unit)) return this.reply(unit, NO_LEADER);
     this.inFlight++;
     this.groupId = groupId;
