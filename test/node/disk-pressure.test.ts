@@ -7,8 +7,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DiskPressure } from '../../src/node/replicas/disk-pressure.js';
 import type { Entry, Message } from '../../src/raft/message.js';
-import { encodeEntry } from '../../src/slot/model/log-entry.js';
-import { internalBatch } from '../../src/slot/model/request-body.js';
 import { DISK_CRITICAL, DISK_FULL, DISK_LOW, DISK_OK, type DiskState } from '../../src/storage/disk-space.js';
 
 const CONFIGURATION = {
@@ -111,16 +109,6 @@ test('a follower with a critical disk rejects client entries, but accepts what t
     diskPressure(DISK_LOW, DISK_OK, DISK_OK).acceptsMessage(appendOf(1, entry('command', 500)), 'follower'),
     true,
   );
-});
-
-test('a follower with a critical disk accepts a resolution that also forgets earlier commits', () => {
-  const bodies = [
-    internalBatch({ kind: 'resolve', txnId: 'the latest transaction', commits: true }),
-    internalBatch({ kind: 'forgetParts', txnIds: ['an earlier transaction'] }),
-  ];
-  const data = encodeEntry({ featureLevel: 9, timeMs: 1, seedHigh: 0, seedLow: 0, bodies });
-  const append = appendOf(1, { ...entry('command', 0), data });
-  assert.equal(diskPressure(DISK_CRITICAL, DISK_OK, DISK_OK).acceptsMessage(append, 'follower'), true);
 });
 
 test('a follower with a full disk accepts only messages that need no write, and a leader accepts all', () => {

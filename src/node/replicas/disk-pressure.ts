@@ -120,17 +120,12 @@ export class DiskPressure {
 function needsLittleSpace({ kind, data }: Entry): boolean {
   if (kind !== 'command' || data.length <= ENTRY_HEADER_BYTES_MAX) return true;
   try {
-    return data.length <= RESOLUTION_ENTRY_BYTES_MAX && decodeEntry(data).bodies.every(finishesTxn);
+    return data.length <= RESOLUTION_ENTRY_BYTES_MAX && decodeEntry(data).bodies.every(resolvesPart);
   } catch (error) {
     // Applying the entry reports this.
     if (error instanceof FormatError) return false;
     throw error;
   }
-}
-
-/** An early resolution may take along the deletion of earlier commits' records (`slot/requests/early-resolution.ts`). */
-function finishesTxn(body: RequestBody): boolean {
-  return resolvesPart(body) || (body.kind === 'step' && body.command.kind === 'forgetParts');
 }
 
 function resolvesPart(body: RequestBody): boolean {

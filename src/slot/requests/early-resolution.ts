@@ -24,13 +24,10 @@ import type { ServedSlot } from './served-slot.js';
 export const RESOLUTION_DELAY_MS = 100;
 /** A larger part is applied only while the iteration of the event loop has time left. */
 const SMALL_PART_BYTES = 16 * 1024;
-/** Keeps the entry small enough for a nearly full disk (`node/replicas/disk-pressure.ts`). */
-const FORGOTTEN_TXNS_MAX = 400;
 
 /** `index` and `term` are those of the entry that must have the resolution. */
 interface Resolution extends LogPosition {
-  /** The resolution, and possibly a `forgetParts`, which is not applied early. */
-  readonly bodies: readonly RequestBody[];
+  readonly body: RequestBody;
   readonly dueMs: number;
   isLogged: boolean;
 }
@@ -46,7 +43,7 @@ export class EarlyResolution<R> {
   /** The latest entry that has nothing but such a resolution. */
   private ownEntry: LogPosition | undefined;
   private forget: RequestBody | undefined;
-  /** True if a part has been resolved early since the last call of `tryForget`. */
+  /** True if a part has carried a resolution since the last call of `tryForget`. */
   private isInUse = false;
   private timer: Timer | undefined;
 
@@ -56,10 +53,10 @@ export class EarlyResolution<R> {
     return this.ahead !== undefined;
   }
 
-  /** The bodies that the next entry must have. */
-  get unlogged(): readonly RequestBody[] | undefined {
+  /** The resolution that the next entry must have. */
+  get unlogged(): RequestBody | undefined {
     const { ahead } = this;
-    return ahead?.isLogged === false && ahead.term === this.slot.raft.term ? ahead.bodies : undefined;
+    return ahead?.isLogged === false && ahead.term === this.slot.raft.term ? ahead.body : undefined;
   }
 
   /** Returns true for the latest entry of this term that `logAlone` has appended. No request belongs to it. */
@@ -82,16 +79,13 @@ export class EarlyResolution<R> {
     // The resolution of a transaction that spans tables may be what decides it.
     if (decodePartRecord(record).tableIds !== undefined) return undefined;
     const [index, { term }] = [raft.lastIndex + 1, raft];
-    const execution = new EntryExecution(state, slot.stateMachine, this.entryOf([body]), index, slot);
+    const execution = new EntryExecution(state, slot.stateMachine, this.entryOf(body), index, slot);
     // An internal command that has to wait for data has changed nothing yet.
     const isDone = execution.resume(loader) === undefined;
     loader.release(execution);
     if (!isDone) return undefined;
     const dueMs = slot.env.cachedMonotonicMs() + RESOLUTION_DELAY_MS;
-    const bodies = this.forget === undefined ? [body] : [body, this.forget];
-    this.forget = undefined;
-    this.isInUse = true;
-    this.ahead = { bodies, index, term, dueMs, isLogged: false };
+    this.ahead = { body, index, term, dueMs, isLogged: false };
     this.timer ??= slot.env.after(RESOLUTION_DELAY_MS, this.checkDelay);
     state.locks.onResolvedEarly(txnId);
     slot.onAppliedAhead(this.ahead, execution);
@@ -99,14 +93,14 @@ export class EarlyResolution<R> {
   }
 
   /**
-   * Lets the next resolution take along the deletion of these records. Returns false if none is to be expected. It may
+   * Lets the next part that carries a resolution also delete these records. Returns false if none is to be expected. It may
    * still never come, so the caller must ask again while the records exist.
    */
   tryForget(txnIds: readonly string[]): boolean {
-    const mayWait = this.isInUse && txnIds.length <= FORGOTTEN_TXNS_MAX;
+    const { isInUse } = this;
     this.isInUse = false;
-    this.forget = mayWait ? internalBatch({ kind: 'forgetParts', txnIds }) : undefined;
-    return mayWait;
+    this.forget = isInUse ? internalBatch({ kind: 'forgetParts', txnIds }) : undefined;
+    return isInUse;
   }
 
   private readonly checkDelay = (): void => {
@@ -130,12 +124,30 @@ export class EarlyResolution<R> {
     slot.wake();
   }
 
-  private entryOf(bodies: readonly RequestBody[]): CommandEntry {
+  private entryOf(body: RequestBody): CommandEntry {
     const { peers, clock } = this.slot;
-    return { featureLevel: peers.featureLevel(), timeMs: clock.lastStampMs, seedHigh: 0, seedLow: 0, bodies };
+    return {
+      featureLevel: peers.featureLevel(),
+      timeMs: clock.lastStampMs,
+      seedHigh: 0,
+      seedLow: 0,
+      bodies: [body],
+    };
   }
 
-  onLogged(index: number): void {
+  /** The bodies that may follow a part in its entry. If they do, `onCarried` must be called. */
+  get passengers(): readonly RequestBody[] | undefined {
+    const { unlogged, forget } = this;
+    return unlogged && (forget === undefined ? [unlogged] : [unlogged, forget]);
+  }
+
+  onCarried(index: number): void {
+    this.onLogged(index);
+    this.forget = undefined;
+    this.isInUse = true;
+  }
+
+  private onLogged(index: number): void {
     const expected = this.ahead!.index;
     invariant(index === expected, 'an entry has come between a state and its resolution', {
       index,

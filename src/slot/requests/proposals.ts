@@ -209,12 +209,12 @@ export class Proposals<R> implements ClockEntryProposer {
       this.slot.settings.raft.proposalBytesMax - this.batchSize.bytes,
     );
     const bodies = writes.map((write) => write.request.body);
-    const resolution = this.mayCarryResolution(bodies) ? this.slot.earlyResolution.unlogged : undefined;
+    const resolution = this.mayCarryResolution(bodies) ? this.slot.earlyResolution.passengers : undefined;
     if (resolution !== undefined) pushAll(bodies, resolution);
     const entry = this.entryOf(timeMs, bodies, receiptsFor(writes));
     const result = resolution === undefined ? this.append(entry) : this.appendEntry(entry);
     if (result.kind === 'accepted') {
-      if (resolution !== undefined) this.slot.earlyResolution.onLogged(result.index);
+      if (resolution !== undefined) this.slot.earlyResolution.onCarried(result.index);
       this.needsClockEntry &&= keepsExpiredKeys(entry);
       this.newestIndex = result.index;
       if (batch.length === 0) this.sweepIndex = result.index;

@@ -77,11 +77,11 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
   };
   /** See `slot/requests/early-resolution.ts`. */
   readonly earlyResolution: {
-    readonly unlogged: readonly RequestBody[] | undefined;
+    readonly passengers: readonly RequestBody[] | undefined;
     lastChangeAt(index: number): number;
     logAlone(): void;
     tryApply(body: RequestBody, command: ResolveCommand): readonly R[] | undefined;
-    onLogged(index: number): void;
+    onCarried(index: number): void;
   };
   readonly isLeader: boolean;
   /**

@@ -46,6 +46,8 @@ export class SlotTime {
     this.seen.set(slot, lastIndex);
     const entry = slot.isLeader ? log.entry(lastIndex) : undefined;
     if (entry?.kind !== 'command' || entry.term !== term) return;
+    // The entry of an early resolution leaves slot time as it is.
+    if (slot.earlyResolution.isOwnEntry(lastIndex)) return;
     const { trueTime } = this;
     const aheadMs = decodeEntry(entry.data).timeMs - trueTime.nowMs();
     const offMsMax = trueTime.offMsMax + trueTime.driftMs();
