@@ -52,6 +52,7 @@ import { openTableRisks, type PasswordHashing, Passwords } from './passwords.js'
 import { PlannerLoop } from './planner-loop.js';
 import { DeadNodeReplacer } from './replicas/dead-node-replacement.js';
 import { corruptReplicaPlanner } from './replicas/rebuild-corrupt.js';
+import { soleReplicaPlanner } from './replicas/sole-replica.js';
 import { SlotRecovery } from './replicas/unsafe-recovery.js';
 import { upReplicationPlanner } from './replicas/up-replicate.js';
 import { restoreRisks, TableRestores } from './restore/table-restores.js';
@@ -192,6 +193,7 @@ export class Manager {
       new DeadNodeReplacer(env, options.replaceAfterMs ?? 0, nodeRegistry),
       new SplitMergePlanner(env, nodeRegistry, this.autoSplitter),
       upReplicationPlanner(nodeRegistry),
+      soleReplicaPlanner(nodeRegistry),
       this.autoSplitter,
       new ReplicaMover(env, nodeRegistry),
       this.tableDrops,

@@ -7,6 +7,7 @@
  * - `pm/replicas/dead-node-replacement.ts` replaces the replicas of dead nodes.
  * - `pm/slots/split-merge-planner.ts` advances splits and merges that are in progress.
  * - `pm/replicas/up-replicate.ts` adds missing replicas.
+ * - `pm/replicas/sole-replica.ts` keeps the only replica of a slot that returns to its node.
  * - `pm/slots/auto-split.ts` chooses slots to split or merge.
  * - `pm/operations/replica-mover.ts` performs the replica moves that operators requested.
  *

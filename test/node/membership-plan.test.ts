@@ -188,7 +188,7 @@ const STEPS_MAX = 60;
 
 test('reaches any desired membership on live nodes, and always keeps a live quorum', async () => {
   const live = situation.filter(({ voters, desired, dead }) => {
-    // Exclude the one impossible change: replacing the only voter with a new member on the same node.
+    // The only voter cannot be replaced on its own node. PM withdraws that change (`pm/replicas/sole-replica.ts`).
     const isImpossible =
       voters.length === 1 && desired.length === 1 && nodeIdOf(desired[0]!) === nodeIdOf(voters[0]!);
     return (

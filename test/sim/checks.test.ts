@@ -12,6 +12,7 @@ import { encodeDescriptor, toMemberId } from '../../src/slot/model/replica-descr
 import type { BinlogEntry, BinlogRecord } from '../../src/storage/binlog/binlog.js';
 import { ENTRIES_CODEC } from '../../src/storage/binlog/entry-codec.js';
 import { openBinlog } from '../../src/storage/binlog/recovery.js';
+import { simpleConfiguration } from '../raft/network.js';
 import { DurableImage } from './checks/durable-image.js';
 import { checkHistory } from './checks/history-checker.js';
 import { Invariants } from './checks/invariants.js';
@@ -461,6 +462,22 @@ test('detects a reused member ID, but accepts a new ID on the same node', () => 
   assert.deepEqual(violations, []);
   members.desired(1, new Set([1, 2, 3]));
   assert.equal(violations.length, 1);
+});
+
+test('accepts a member that is desired again only while its group has no other', () => {
+  for (const [voters, count] of [
+    [[1], 0],
+    [[1, 2], 1],
+    [[2], 1],
+  ] as const) {
+    const { violations, createReporter: reporter } = createReporter();
+    const members = new Members(reporter);
+    members.desired(1, new Set([1]));
+    members.desired(1, new Set([2]));
+    members.led(1, 1, simpleConfiguration(voters));
+    members.desired(1, new Set([1]));
+    assert.equal(violations.length, count);
+  }
 });
 
 function command(index: number, term: number, data: Buffer): BinlogEntry {

@@ -22,7 +22,7 @@
  *   member counts only after it has acknowledged entries from that leader's later term, and then this reply
  *   is too old to be a proof.
  * - The member is never needed again. Once a topology stops desiring an incarnation, no later topology
- *   desires it.
+ *   desires it, unless it leads the group alone, in a later term than any proof (`pm/replicas/sole-replica.ts`).
  *
  * A member that has acknowledged nothing may be destroyed based on a stale reply, but no data is lost with
  * it.

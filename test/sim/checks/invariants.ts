@@ -124,6 +124,8 @@ export class Invariants {
       this.reads.observe(slot);
       if (!this.deps.hasSuspends) this.leases.observe(slot);
       this.promotions.observe(slot);
+      if (slot.isLeader)
+        this.members.led(slot.descriptor.groupId, slot.raft.term, raftState(slot).configuration);
       this.limits.observe(slot);
       this.slotTime.observe(slot);
     }
