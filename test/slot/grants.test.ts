@@ -41,6 +41,7 @@ class GrantHarness {
       countsKeys: false,
       expectedRange: undefined,
       from: undefined,
+      ...(options.from === undefined && { isDirect: true }),
       deadlineMs: this.group.nowMs + 5000,
       done: (rejection) => this.answers.push(`${txnId} ${rejection ?? 'granted'}`),
       ...options,
@@ -203,6 +204,16 @@ test("another node's grant lasts while that node uses it, and is revoked when it
   assert.equal(slot.grantee, 'remote');
   await slot.group.clock.pass(3 * GRANT_IDLE_MS_MAX);
   assert.equal(slot.grantee, 'local');
+});
+
+test('a grant that this node was routed to is revoked when its transaction falls silent', async () => {
+  const slot = await GrantHarness.create();
+  const command = { txnId: 'routed', startedAtMs: 0, isAlone: true, countsKeys: false, heads: [], keys: [] };
+  slot.group.submit(slot.leader, 'write', { kind: 'grant', ...command });
+  await slot.group.settle();
+  assert.equal(slot.grantee, 'routed');
+  await slot.group.clock.pass(3 * GRANT_IDLE_MS_MAX);
+  assert.equal(slot.grantee, undefined);
 });
 
 test('a node that is down loses its grant and its requests', async () => {

@@ -164,6 +164,7 @@ export class GrantedSlots implements Participants {
       isAlone,
       countsKeys,
       from: undefined,
+      isDirect: true,
       expectedRange: this.topology.expectedRange(groupId),
       deadlineMs: env.cachedMonotonicMs() + router.settings.requestTimeoutMs,
       done: (rejection) => {
@@ -203,7 +204,11 @@ export class GrantedSlots implements Participants {
     if (outcome.kind !== 'done' && !hasNoRows)
       return outcome.kind === 'rejected' ? outcome.reason : 'timeout';
     this.availability.onRound(env.monotonicMs() - startMs);
-    if (this.left.has(groupId)) return 'timeout';
+    if (this.left.has(groupId)) {
+      // The request may have gone to a new leader after the release.
+      void this.send(groupId, 'write', { kind: 'release', txnId });
+      return 'timeout';
+    }
     const send = async (kind: 'read' | 'write', command: InternalCommand): Promise<RouteOutcome> => {
       const { confirmed } = this;
       const result = await this.send(groupId, kind, command);

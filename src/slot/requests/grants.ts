@@ -22,12 +22,14 @@ export interface GrantRequest extends Pick<GrantCommand, 'txnId' | 'startedAtMs'
   readonly expectedRange: Interval | undefined;
   /** The transaction's node, or undefined for this one. */
   readonly from: number | undefined;
+  /** Set if the transaction calls `release` itself. A request to release a grant can be lost, or overtake the one for the grant. */
+  readonly isDirect?: true;
   readonly deadlineMs: number;
   /** `busy` means that an older transaction is ahead. */
   done(rejection: RejectionReason | undefined): void;
 }
 
-/** The grant of another node's transaction is revoked if that node sends nothing for this long. */
+/** A grant that is not direct is revoked if its transaction sends nothing for this long. */
 export const GRANT_IDLE_MS_MAX = 1000;
 /** A part is normally resolved when its round ends. After this time, grants no longer wait for it, and only its keys stay locked. */
 const RESOLUTION_WAIT_MS = 200;
@@ -185,12 +187,16 @@ export class Grants<R> {
     for (const request of rejected) request.done(reason);
   }
 
+  private get canExpire(): boolean {
+    return this.holder !== undefined && this.holder.isDirect !== true;
+  }
+
   private scheduleCheck(): void {
-    if (this.waiting.length === 0 && this.holder?.from === undefined) return;
+    if (this.waiting.length === 0 && !this.canExpire) return;
     this.timer ??= this.slot.env.after(CHECK_MS, () => {
       this.timer = undefined;
       const nowMs = this.slot.env.monotonicMs();
-      if (this.holder?.from !== undefined && nowMs - this.usedAtMs > GRANT_IDLE_MS_MAX) this.revoke();
+      if (this.canExpire && nowMs - this.usedAtMs > GRANT_IDLE_MS_MAX) this.revoke();
       this.reject(({ deadlineMs }) => deadlineMs <= nowMs, 'timeout');
       if (this.waiting.length > 0 && nowMs - this.turn.startMs > RESOLUTION_WAIT_MS)
         this.toleratedLock = this.slot.state.locks.newestOrdinal;
