@@ -17,7 +17,7 @@
  * file. Raft still treats the entry as saved only after the sync, so votes, commits and follower state behave
  * as in a quorum group. So do checkpoints, which are written only once everything in them is committed. If a
  * new leader overwrites entries that were applied early, they are rolled back and counted as lost
- * (`slot/async/early-apply.ts`).
+ * (`slot/async/early-apply.ts`). Any leader may be ahead by an early resolution, and use the same `slot/checkpoint/rollback.ts`.
  *
  * This class does not interpret commands (the state machine does), decide which requests are allowed (the
  * router does), or perform network and disk I/O itself (the node does).

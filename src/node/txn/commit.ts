@@ -20,6 +20,8 @@ import type { TxnNode } from './txn-node.js';
 
 /** Room for the rest of an entry that holds a part. */
 const ENTRY_OVERHEAD_BYTES = 256;
+/** Keys stay locked until their part is resolved, so even a busy node resolves this much in each iteration of the event loop. */
+const RESOLVED_BYTES_PER_TURN_MIN = 16 * 1024;
 /** A slot that is stuck for this long has had an election, which invalidates all cached keys. */
 const LATE_COMMIT_MS_MAX = 600_000;
 
@@ -60,15 +62,8 @@ export function commitParts(
     if (spansTables(txnId) && positions.size < parts.length)
       return void confirmAcrossTables(node, txnId, [...mayHavePart], outcome, send).then(report);
     report(outcome);
-    void promise.then(() => resolveAll(outcome.kind === 'committed'));
-  };
-  const resolveAll = async (commits: boolean): Promise<void> => {
-    const resolution = { kind: 'resolve', txnId, commits } as const;
-    for (const groupId of groupIds) {
-      // A local slot applies its changes at once. The replies are sent first.
-      if (groupId === groupIds[0] || isLoopBudgetSpent(node.env)) await yieldToEventLoop(node.env);
-      void send(groupId, resolution);
-    }
+    const resolution = { kind: 'resolve', txnId, commits: outcome.kind === 'committed' } as const;
+    void promise.then(() => inTurns(node, encoded, (at) => void send(groupIds[at]!, resolution)));
   };
   const onOutcome = (groupId: number, outcome: RouteOutcome): void => {
     if (outcome.kind === 'rejected') {
@@ -95,6 +90,24 @@ export function commitParts(
     );
   });
   return promise;
+}
+
+/** A local slot applies its changes as soon as it is told to resolve them. The replies are sent first. */
+async function inTurns(
+  { env }: TxnNode,
+  changes: readonly Buffer[],
+  resolve: (at: number) => void,
+): Promise<void> {
+  await yieldToEventLoop(env);
+  let bytes = 0;
+  for (const [at, { length }] of changes.entries()) {
+    if (bytes >= RESOLVED_BYTES_PER_TURN_MIN && isLoopBudgetSpent(env)) {
+      bytes = 0;
+      await yieldToEventLoop(env);
+    }
+    bytes += ENTRY_OVERHEAD_BYTES + length;
+    resolve(at);
+  }
 }
 
 function awaitCommit({ env, replicas }: TxnNode, txnId: string): Promise<void> {

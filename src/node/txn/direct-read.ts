@@ -1,7 +1,8 @@
 /**
  * Serves a request that changes nothing without grants, if this node leads all its slots
  * (docs/internals/transactions.md). Each unit runs without interruption, so it sees all slots at one instant. The
- * replies are sent once each slot has confirmed, afterward, that this node still leads it.
+ * replies are sent once each slot has confirmed, afterward, that this node still leads it. Requests that arrive
+ * together share that work. One that would have to wait leaves the others, and starts over alone.
  */
 import type { Reply } from '../../resp/reply.js';
 import { isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env.js';
@@ -85,7 +86,6 @@ export class DirectReads {
     const served: [Read, ReadResult][] = [];
     try {
       for (const read of reads) {
-        if (read !== reads[0] && isLoopBudgetSpent(deps.env)) await yieldToEventLoop(deps.env);
         const { position } = journal;
         let result: ReadResult | undefined;
         try {
@@ -114,13 +114,13 @@ export class DirectReads {
   }
 }
 
-/** Returns undefined if the request needs a load, but may not wait for one. */
+/** Returns undefined if the request has to wait for a load or for its turn, but may not. */
 async function runUnits(
   deps: ExecutionDeps,
   execution: Execution,
   slots: ReadableSlots,
   txn: PendingTxn,
-  mayLoad: boolean,
+  mayWait: boolean,
 ): Promise<ReadResult | undefined> {
   const replies: Reply[] = [];
   const budget = new ReplyBudget();
@@ -128,16 +128,19 @@ async function runUnits(
   if (!slots.startRequest(txn.anchor.descriptor.groupId)) return NEEDS_GRANTS;
   for (const [at, unit] of txn.units.entries()) {
     if (at > 0 && budget.isSpent(replies)) break;
-    if (at > 0 && isLoopBudgetSpent(deps.env)) await yieldToEventLoop(deps.env);
+    if (at > 0 && isLoopBudgetSpent(deps.env)) {
+      if (!mayWait) return undefined;
+      await yieldToEventLoop(deps.env);
+    }
     const loading =
-      mayLoad && at % PRELOADED_UNITS === 0 && slots.preload(deps, txn.units.slice(at, at + PRELOADED_UNITS));
+      mayWait && at % PRELOADED_UNITS === 0 && slots.preload(deps, txn.units.slice(at, at + PRELOADED_UNITS));
     if (loading) await loading;
     const { position } = execution.journal;
     for (let loads = 0, fault = tryUnit(execution, unit, txn, replies); fault !== undefined; loads++) {
       if (fault instanceof Promise) await fault.then(() => Promise.reject(new Blocked()));
       else if (slots.hasMissed && fault.needs[0]!.kind !== 'log') return NEEDS_GRANTS;
       else if (fault.needs[0]!.kind === 'log' || loads === LOADS_PER_UNIT_MAX) throw fault;
-      else if (mayLoad) await execution.loadFor(fault);
+      else if (mayWait) await execution.loadFor(fault);
       else return undefined;
       fault = tryUnit(execution, unit, txn, replies);
     }

@@ -3,7 +3,8 @@
  * of each slot, and needs only the records in the slots.
  *
  * - A part that stays unresolved is committed if every other slot has its part, or has committed it. Otherwise it is
- *   aborted. The question goes through the other slot's log, so a part that is not there by then never will be.
+ *   aborted. The question goes through the other slot's log, so a part that is not there by then never will be. A node
+ *   asks once for all the slots that it leads.
  * - The record of a commit is deleted once no slot has an unresolved part that could ask for it.
  */
 
@@ -28,9 +29,9 @@ import type { TxnNode } from './txn-node.js';
 export const SWEEP_INTERVAL_MS = 200;
 
 export class PartRecovery {
-  /** The unresolved parts that the previous sweep found, as `groupId/txnId`. */
+  /** The transactions of which the previous sweep found an unresolved part. */
   private seen = new Set<string>();
-  /** The parts and slots for which a request is in flight. */
+  /** The transactions and slots for which a request is in flight. */
   private readonly busy = new Set<string>();
   private readonly active: RecentlyActiveReplicas;
   private queue: SessionQueue | undefined;
@@ -40,7 +41,7 @@ export class PartRecovery {
   }
 
   sweep(): void {
-    const seen = new Set<string>();
+    const holders = new Map<string, NodeSlot[]>();
     const lists = new Map<number, Promise<ReadonlySet<string> | undefined>>();
     const listUnresolved = (groupId: number) =>
       lists.getOrInsertComputed(groupId, () => this.listUnresolved(groupId));
@@ -54,15 +55,13 @@ export class PartRecovery {
       if (!isCaughtUp || unresolved!.length + committed!.length > 0) this.active.markActive(slot);
       if (!isCaughtUp) continue;
       const { groupId } = slot.descriptor;
-      for (const txnId of unresolved!) {
-        const name = `${groupId}/${txnId}`;
-        if (this.seen.has(name)) this.runOnce(name, () => this.resolve(slot, txnId));
-        seen.add(name);
-      }
+      for (const txnId of unresolved!) holders.getOrInsertComputed(txnId, () => []).push(slot);
       if (committed!.length > 0)
         this.runOnce(String(groupId), () => this.forget(slot, committed!, listUnresolved));
     }
-    this.seen = seen;
+    for (const [txnId, slots] of holders)
+      if (this.seen.has(txnId)) this.runOnce(txnId, () => this.resolve(slots, txnId));
+    this.seen = new Set(holders.keys());
   }
 
   private runOnce(name: string, run: () => Promise<void>): void {
@@ -71,14 +70,14 @@ export class PartRecovery {
     void run().finally(() => this.busy.delete(name));
   }
 
-  private async resolve(slot: NodeSlot, txnId: string): Promise<void> {
-    const { groupId } = slot.descriptor;
-    const members = decodePartRecord(slot.state.internal.get(UNRESOLVED_PREFIX + txnId)!);
+  private async resolve(slots: readonly NodeSlot[], txnId: string): Promise<void> {
+    const own = new Set(slots.map(({ descriptor }) => descriptor.groupId));
+    const members = decodePartRecord(slots[0]!.state.internal.get(UNRESOLVED_PREFIX + txnId)!);
     const { groupIds } = members;
     const { promise: decision, resolve: decide } = Promise.withResolvers<boolean | undefined>();
     // One slot that has no part, or has committed, decides even if others are unavailable.
     const states = groupIds
-      .filter((other) => other !== groupId)
+      .filter((other) => own.size > 1 || !own.has(other))
       .map(async (other) => {
         const state = await this.inquire(other, txnId, members);
         if (state === PART_STATES.none || state === PART_STATES.committed)
@@ -90,14 +89,20 @@ export class PartRecovery {
     );
     const commits = await decision;
     if (commits === undefined) return;
-    const path = spansTables(txnId) ? groupIds.slice(0, groupIds.indexOf(groupId)) : [];
+    const path = spansTables(txnId)
+      ? groupIds.slice(
+          0,
+          groupIds.findLastIndex((id) => own.has(id)),
+        )
+      : [];
     const existing = path.filter((other) => this.fateOfGroup(other, members) === undefined);
     const adopted = await resolveInOrder(txnId, existing, commits, (to, step) =>
       this.send(to, 'write', step),
     );
-    // If the commit was forgotten in the meantime, this slot has resolved its part already, and this changes nothing.
-    if (adopted !== undefined)
-      await this.send(groupId, 'write', { kind: 'resolve', txnId, commits: adopted });
+    // If the commit was forgotten in the meantime, these slots have resolved their parts already, and this changes nothing.
+    if (adopted === undefined) return;
+    const resolution = { kind: 'resolve', txnId, commits: adopted } as const;
+    await Promise.all([...own].map((groupId) => this.send(groupId, 'write', resolution)));
   }
 
   private async inquire(groupId: number, txnId: string, members: PartMembers): Promise<number | undefined> {
