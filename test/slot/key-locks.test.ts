@@ -63,6 +63,19 @@ test('a read of several keys between two writes waits for a lock that is on its 
   assert.match(clientReplies(group).slice(1).join(), /old@never,set other new -> ok$/);
 });
 
+test('a read of one key waits for a lock that precedes the write of its session in the log', async () => {
+  const group = new GroupHarness(1);
+  const leader = await group.elect();
+  group.submit(leader, 'write', LOCK, { session: 'unit' });
+  group.submit(leader, 'write', 'set other old');
+  group.submit(leader, 'read', 'get k');
+  await group.settle();
+  assert.deepEqual(clientReplies(group), ['set other old -> ok']);
+  group.submit(leader, 'write', RELEASE, { session: 'unit' });
+  await group.settle();
+  assert.match(clientReplies(group)[1]!, /^get k -> /);
+});
+
 test('a new leader honors existing locks', async () => {
   const group = new GroupHarness(3);
   const first = await group.elect();

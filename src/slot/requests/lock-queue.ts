@@ -3,9 +3,8 @@
  * have their keys locked.
  *
  * - A write waits until the lock's release is logged, so that it follows the release in the log.
- * - A read waits until the release is applied. A single-key read ignores locks that were acquired after it
- *   arrived, and sees the old value. A multi-key read waits for those locks too, because it must see all of
- *   its keys at one point in time.
+ * - A read waits until the release is applied, even if the lock was acquired after it arrived. It must see all of its keys
+ *   at one point in time, which the earlier requests of its session may have moved past the transaction's commit.
  * - A read on a follower does not wait, but is sent to the leader.
  * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
  *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
@@ -315,17 +314,12 @@ export class LockQueue<R> {
   }
 
   /**
-   * Returns true if a lock prevents a read that was admitted earlier from running now. On the leader, a
-   * single-key read may still return the old value, but a multi-key read must not mix old and new values. A
-   * follower cannot tell whether the read or the lock came first.
+   * Returns true if a lock prevents a read that was admitted earlier from running now. On the leader, a read of the whole
+   * slot ignores newer locks. A follower cannot tell whether the read or the lock came first.
    */
   blocksAdmittedRead({ allowFollowerRead, body }: SlotRequest<R>): boolean {
     if (this.locks.isEmpty) return false;
-    const mayBeStale =
-      allowFollowerRead ||
-      this.hasUncheckedKeys(body) ||
-      keysIncludingWatched(body, this.stateMachine).length > 1;
-    return mayBeStale && this.isReadBlocked(body, allowFollowerRead ? this.locks.newestOrdinal : 0);
+    return this.isReadBlocked(body, allowFollowerRead ? this.locks.newestOrdinal : 0);
   }
 
   /**
@@ -506,7 +500,7 @@ export class LockQueue<R> {
     if (this.hasUncheckedKeys(body)) return locks.hasOtherExclusiveLocks('');
     if (this.coversWholeSlot(body)) return locks.hasLockUpTo(newestLock);
     const keys = keysIncludingWatched(body, this.stateMachine);
-    return keys.some((key) => locks.blocksRead(toKeyName(key), keys.length > 1 ? undefined : newestLock));
+    return keys.some((key) => locks.blocksRead(toKeyName(key)));
   }
 
   /** Returns true if `blocksAdmittedRead` may hold for a client's read once the accepted locks are applied. */
@@ -515,7 +509,7 @@ export class LockQueue<R> {
     if (locks.isEmpty || body.kind === 'step') return false;
     if (this.hasUncheckedKeys(body)) return true;
     const keys = keysIncludingWatched(body, this.stateMachine);
-    return keys.length > 1 && keys.some((key) => locks.hasLoggedOrPendingConflict(toKeyName(key), 'shared'));
+    return keys.some((key) => locks.hasLoggedOrPendingConflict(toKeyName(key), 'shared'));
   }
 
   /**
@@ -531,7 +525,7 @@ export class LockQueue<R> {
     if (locks.isEmpty) return false;
     const txnId = lockRequest?.command.txnId;
     const keys = keysIncludingWatched(body, this.stateMachine);
-    if (body.watched !== undefined && keys.some((key) => locks.blocksRead(toKeyName(key), undefined, txnId)))
+    if (body.watched !== undefined && keys.some((key) => locks.blocksRead(toKeyName(key), txnId)))
       return true;
     if (lockRequest !== undefined)
       return [...lockRequest.lock].some(([name, mode]) =>

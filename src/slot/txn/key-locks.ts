@@ -157,12 +157,10 @@ export class KeyLocks {
 
   /**
    * Returns true if an applied exclusive lock covers the key. The local value may then be stale, because the
-   * transaction may already have committed. Ignores locks newer than the ordinal `since`,
-   * and the locks of `txnId`.
+   * transaction may already have committed. Ignores the locks of `txnId`.
    */
-  blocksRead(name: string, since = this.newestOrdinal, txnId?: string): boolean {
-    const isExempt = (holder: string): boolean => holder === txnId || this.ordinals.get(holder)! > since;
-    return this.applied.hasConflict(name, 'shared', isExempt);
+  blocksRead(name: string, txnId?: string): boolean {
+    return this.applied.hasConflict(name, 'shared', (holder) => holder === txnId);
   }
 
   /**
