@@ -75,7 +75,8 @@ test('every command and the command after it get a reply while the other nodes h
   await within('the cluster serves writes again', async () => {
     const socket = await RawSocket.connect(cluster.respPort(1));
     socket.write(request('set', 'a', '1'));
-    await within('answered', () => socket.text.length > 0);
+    // A node that has been cut off for long disconnects its clients once.
+    await within('answered or closed', () => socket.text.length > 0 || socket.isOver);
     socket.destroy();
     return socket.text === '+OK\r\n';
   });
