@@ -1,6 +1,7 @@
 /** Cross-slot requests on a node where other work, such as a long script, uses up every iteration of the event loop. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { Execution } from '../../src/node/txn/execution.js';
 import { LOOP_BUDGET_MS } from '../../src/runtime/env.js';
 import { type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
 
@@ -69,4 +70,28 @@ test('a read on a busy node does not wait for the pipelines of other clients tha
     loop.iterations = 0;
     assert.deepEqual(await reader.replies(), [[null, null, null, null]]);
     assert.ok(loop.iterations <= 8, `the first read took ${loop.iterations} iterations`);
+  }));
+
+test('slow reads that arrive together do not all run in one iteration', ({ mock }) =>
+  withScriptedFailover({ slots: SLOTS }, async (cluster) => {
+    const READ_MS = 30;
+    await cluster.lead(1);
+    const readers = Array.from({ length: 64 }, () => cluster.connect(2));
+    const loop = makeBusy(cluster, mock);
+    // Only the reads take time, as they would on sets of 20,000 members.
+    const spentMs = new Map<number, number>();
+    const iterationMs = () => spentMs.get(loop.iterations) ?? 0;
+    mock.method(cluster.sim.machines[0]!.proc!, 'loopIterationMs', iterationMs);
+    const { run } = Execution.prototype;
+    mock.method(Execution.prototype, 'run', function (this: Execution, ...args: Parameters<typeof run>) {
+      spentMs.set(loop.iterations, iterationMs() + READ_MS);
+      return run.apply(this, args);
+    });
+    cluster.clog(2, 1);
+    for (const reader of readers) reader.send('ZINTERCARD 2 a b');
+    await cluster.pass(10);
+    cluster.sim.network.heal(cluster.nodeId(2), cluster.nodeId(1));
+    for (const reader of readers) assert.deepEqual(await reader.replies(), [0]);
+    const longestMs = Math.max(...spentMs.values());
+    assert.ok(longestMs <= 8 * READ_MS, `the event loop was blocked for ${longestMs} ms`);
   }));

@@ -2,10 +2,10 @@
  * Serves a request that changes nothing without grants, if this node leads all its slots
  * (docs/internals/transactions.md). Each unit runs without interruption, so it sees all slots at one instant. The
  * replies are sent once each slot has confirmed, afterward, that this node still leads it. Requests that arrive
- * together share that work. One that would have to wait leaves the others, and starts over alone.
+ * together share that work, for one time slice. One that would have to wait leaves the others, and starts over alone.
  */
 import type { Reply } from '../../resp/reply.js';
-import { isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env.js';
+import { isLoopBudgetSpent, LOOP_BUDGET_MS, yieldToEventLoop } from '../../runtime/env.js';
 import { PageFault } from '../../slot/model/txn.js';
 import { isExpectedRange } from '../../slot/requests/range-check.js';
 import type { Replicas } from '../replicas/replicas.js';
@@ -84,8 +84,13 @@ export class DirectReads {
     const execution = new Execution(deps, slots, 0, true);
     const { journal } = execution;
     const served: [Read, ReadResult][] = [];
+    const endMs = deps.env.loopIterationMs() + LOOP_BUDGET_MS;
     try {
-      for (const read of reads) {
+      for (const [at, read] of reads.entries()) {
+        if (at > 0 && deps.env.loopIterationMs() >= endMs) {
+          deps.env.defer(() => this.start(deps, reads.slice(at)));
+          break;
+        }
         const { position } = journal;
         let result: ReadResult | undefined;
         try {

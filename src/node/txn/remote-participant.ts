@@ -94,11 +94,11 @@ export class RemoteParticipant extends FetchedRows implements Participant {
 
   /** Confirms the grant, which also keeps it from expiring. */
   confirm(): Promise<void> {
-    return this.fetch([]).catch(() => Promise.reject(new AttemptLost()));
+    return this.fetch([]).catch(loseAttempt);
   }
 
   async confirmAndRelease(): Promise<void> {
-    const reply = await this.read({ kind: 'release', txnId: this.txnId });
+    const reply = await this.read({ kind: 'release', txnId: this.txnId }).catch(loseAttempt);
     this.onFetched(reply, { heads: [], keys: [] });
   }
 
@@ -167,6 +167,10 @@ export class RequestedKeys {
       heads: heads.filter((key) => !hashes.has(hashKey(key)) && isNew(~hashKey(key))),
     };
   }
+}
+
+function loseAttempt(): never {
+  throw new AttemptLost();
 }
 
 function numberIn(reply: Reply): number | undefined {

@@ -64,7 +64,7 @@ interface QueueEntry<R> {
   /**
    * Ordinal (sequence number, in order of acquisition) of the newest lock when the request arrived. Undefined
    * until a new leader has applied the entries of earlier terms, because any lock in those entries may belong
-   * to a transaction that committed before the request arrived.
+   * to a transaction that committed before the request arrived. Only searches and reads of the whole slot use it.
    */
   newestLock: number | undefined;
 }
@@ -280,7 +280,7 @@ export class LockQueue<R> {
     this.admission.onLocksCleared(pending);
   }
 
-  /** Keeps one transaction after another from overtaking the same read. */
+  /** Keeps one `lock` command after another from overtaking the same read. */
   private reserveUntilCompleted(entry: QueueEntry<R>): void {
     const { pending, needsAllKeys } = entry;
     if (this.reservingReads.has(pending.request)) return;
@@ -480,9 +480,8 @@ export class LockQueue<R> {
    * Returns the keys that must all be free at the same time for the request. They are reserved, because
    * transactions could otherwise starve the request by locking them alternately.
    */
-  private keysToReserve({ kind, body }: SlotRequest<R>): KeyLockSet | undefined {
+  private keysToReserve({ kind, body }: SlotRequest<R>): KeyLockSet {
     const keys = keysIncludingWatched(body, this.stateMachine);
-    if (kind === 'read' && keys.length < 2) return undefined;
     return new Map(keys.map((key) => [toKeyName(key), kind === 'read' ? 'shared' : 'exclusive']));
   }
 
@@ -544,11 +543,13 @@ export class LockQueue<R> {
 
   /**
    * Returns true if the request may access undeclared keys without noticing that they are locked. A script notices,
-   * and restarts as a cross-slot transaction, unless its slot is the whole table (`slot/state/view.ts`).
+   * and restarts as a cross-slot transaction, unless its slot is the whole table (`slot/state/view.ts`). A MULTI
+   * block with a command such as DBSIZE counts too, because it must see every key at one point in time.
    */
   private hasUncheckedKeys(body: RequestBody): boolean {
     const isWholeTable = this.slot.state.ownership.currentInterval === undefined;
     return (
+      (body.kind === 'atomic' && this.coversWholeSlot(body)) ||
       hasUndeclaredKeys(body, this.stateMachine, 'unclaimed') ||
       (isWholeTable && hasUndeclaredKeys(body, this.stateMachine, 'claimed'))
     );
