@@ -15,12 +15,14 @@ let currentUnchanged = new Set<string>();
 const execute = TxnQueue.prototype['execute'];
 TxnQueue.prototype['execute'] = function (batch, execution, slots, results) {
   const record = (): void => {
-    const commands = results
-      .flatMap(({ txn, replies }) => txn.units.flat().slice(0, replies.length))
-      .map(({ argv }) => argv.map((word) => word.toString('latin1')));
-    if (!results.some(({ hasWritten }) => hasWritten))
-      for (const words of commands) currentUnchanged.add(words.join(' '));
-    else if ('id' in slots) current.set(String(slots.id), commands);
+    const commandsOf = (isWriter: boolean): readonly Words[] =>
+      results
+        .filter(({ hasWritten }) => hasWritten === isWriter)
+        .flatMap(({ txn, replies }) => txn.units.flat().slice(0, replies.length))
+        .map(({ argv }) => argv.map((word) => word.toString('latin1')));
+    for (const words of commandsOf(false)) currentUnchanged.add(words.join(' '));
+    if ('id' in slots && results.some(({ hasWritten }) => hasWritten))
+      current.set(String(slots.id), commandsOf(true));
   };
   return execute.call(this, batch, execution, slots, results).then(record);
 };
@@ -30,7 +32,7 @@ export function resetTxnBatches(): void {
   currentUnchanged = new Set();
 }
 
-/** Returns the commands of the batch that the step is a part of, and the number of its parts. */
+/** Returns the commands of the writing requests in the batch that the step is a part of, and the number of its parts. */
 export function batchOfStep(
   step: InternalCommand,
 ): { txnId: string; commands: readonly Words[]; partCount: number } | undefined {
@@ -39,7 +41,7 @@ export function batchOfStep(
   return { txnId: step.txnId, commands: current.get(step.txnId) ?? [], partCount };
 }
 
-/** Returns true if the command has run in a batch that changed nothing, and therefore has no log entry. */
+/** Returns true if the command has run in a request that changed nothing, which is not logged and may run again. */
 export function hasRunWithoutEffect(words: Words): boolean {
   return currentUnchanged.has(words.join(' '));
 }
