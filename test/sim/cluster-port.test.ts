@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ScriptedClient, type ScriptedFailover, withScriptedFailover } from './scripted-failover.js';
+import { setSlotCount } from './split-merge-scenario.js';
 
 const KEYS = Array.from({ length: 60 }, (_, at) => `key${at}`).sort();
 const MACHINES = [1, 2, 3];
@@ -186,16 +187,25 @@ test('a script without keys gives the same result alone, in a pipeline and in a 
     }
   }));
 
+/** Unlike `placeLeaders`, this does not wait for the slots to be idle, which they never are under load. */
+async function moveLeaders(cluster: ScriptedFailover, machines: readonly number[]): Promise<void> {
+  const nodeIds = machines.map((machine) => cluster.nodeId(machine));
+  for (const [at, slot] of cluster.leaders.entries()) slot.transferLeadershipTo(nodeIds[at]!);
+  const haveMoved = () => cluster.leaders.map(({ leaderNodeId }) => leaderNodeId).join() === nodeIds.join();
+  await cluster.sim.wait('the leaders to move', 5000, haveMoved);
+  await cluster.pass(100);
+}
+
 const FAULTS: Readonly<Record<string, (cluster: ScriptedFailover) => Promise<void>>> = {
-  'a leadership transfer': (cluster) => cluster.placeLeaders([1, 2]),
-  'a new home': (cluster) => cluster.lead(2),
+  'a leadership transfer': (cluster) => moveLeaders(cluster, [1, 2]),
+  'a new home': (cluster) => moveLeaders(cluster, [2, 2]),
   'a partition': async (cluster) => {
     cluster.clog(1, 2, 3);
     await cluster.pass(700);
     for (const to of [2, 3]) cluster.sim.network.heal(cluster.nodeId(1), cluster.nodeId(to));
   },
-  'a split': (cluster) => cluster.setSlots('default', 4),
-  'a merge': (cluster) => cluster.setSlots('default', 1),
+  'a split': (cluster) => setSlotCount(cluster.sim, 4),
+  'a merge': (cluster) => setSlotCount(cluster.sim, 1),
 };
 
 /** Each unit increments a key and its twin, and its last reply is the new count. */
