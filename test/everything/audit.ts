@@ -90,6 +90,8 @@ export class Audit {
     await expect(/run_ro/, 'function', 'list');
     for (const name of ['script', 'function']) await expect(/OK/, name, 'flush');
     for (const key of 'abc') await expect(/NOSCRIPT/, 'evalsha', SCRIPT_DIGEST, '1', key);
+    // The numbered databases share their libraries, and another one may be checked next.
+    await expect(/OK/, 'function', 'restore', dump);
   }
 
   /** Checks that a new field and an alias cover the existing hashes, by reading them through a cursor. */

@@ -98,11 +98,18 @@ function formerReleases(slot: NodeSlot): number {
     ).length;
 }
 
-/** Counts the pending parts, each of which has released a grant, and the read of the present grantee. */
+/** Counts the pending parts, each of which has released a grant, and the reads of the present grantee and of former ones. */
 function granteeRequests({ requests, state }: NodeSlot): number {
   const writes = [...requests['logged'].flatMap(({ writes }) => writes), ...requests['queued']];
   const parts = writes.filter(
     ({ request: { body } }) => body.kind === 'step' && body.command.kind === 'part',
   );
-  return parts.length + Number(state.locks.grantee !== undefined);
+  const { grantee } = state.locks;
+  const formerFetches = requests.sessionOrders
+    .pendingReads()
+    .filter(
+      ({ request: { body } }) =>
+        body.kind === 'step' && body.command.kind === 'fetch' && body.command.txnId !== grantee,
+    );
+  return parts.length + formerFetches.length + Number(grantee !== undefined);
 }
