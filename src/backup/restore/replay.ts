@@ -4,6 +4,7 @@
  */
 import { decodeFence, FENCE_RECORD, LOADING } from '../../bulk-load/fence.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
+import { SHARING_RECORD } from '../../commands/scripts/shared-libraries.js';
 import { put } from '../../node/splits/handover-writes.js';
 import type { StoredState } from '../../slot/checkpoint/stored-states.js';
 import { keyInState, nodeKey } from '../../slot/model/key-encoding.js';
@@ -167,6 +168,8 @@ export class Replay {
     const names = [
       EXPECTED_SOURCE,
       MERGE_TARGET,
+      // It may name databases that are not restored.
+      SHARING_RECORD,
       ...internal.namesWithPrefix(COMMITTED_PREFIX),
       ...listTxnRecords(internal).map(txnRecordName),
     ];
