@@ -4,12 +4,12 @@
  */
 import { decodeFence, FENCE_RECORD, LOADING } from '../../bulk-load/fence.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
-import { SHARING_RECORD } from '../../commands/scripts/shared-libraries.js';
 import { put } from '../../node/splits/handover-writes.js';
 import type { StoredState } from '../../slot/checkpoint/stored-states.js';
 import { keyInState, nodeKey } from '../../slot/model/key-encoding.js';
 import { EXPECTED_SOURCE, MERGE_TARGET } from '../../slot/model/range-records.js';
 import { initialConfiguration } from '../../slot/model/replica-descriptor.js';
+import { SHARING_RECORD } from '../../slot/model/txn.js';
 import { decodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
 import { COMMITTED_PREFIX, decodePartRecord, listParts, UNRESOLVED_PREFIX } from '../../slot/txn/part.js';
 import { listTxnRecords, txnRecordName } from '../../slot/txn/txn-records.js';

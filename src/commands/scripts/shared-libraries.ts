@@ -10,6 +10,7 @@
  */
 import { hasFlag, ONE_DATABASE } from '../../slot/model/call-flags.js';
 import type { Surroundings, Txn, View, WriteContext } from '../../slot/model/txn.js';
+import { SHARING_RECORD } from '../../slot/model/txn.js';
 import { CommandError } from '../core/command-spec.js';
 import {
   findFunction,
@@ -30,7 +31,6 @@ interface Sharing {
   readonly loadIds: readonly (readonly [name: string, id: number])[];
 }
 
-export const SHARING_RECORD = 'function-sharing';
 const NOT_SHARED: Sharing = { tableIds: [], loadIds: [] };
 const sharingCache = new WeakMap<Buffer, Sharing>();
 

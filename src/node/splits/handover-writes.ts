@@ -4,7 +4,6 @@
  */
 import { FENCE_RECORD } from '../../bulk-load/fence.js';
 import { isCodeRecord } from '../../bulk-load/steps.js';
-import { SHARING_RECORD } from '../../commands/scripts/shared-libraries.js';
 import type { StoredState } from '../../slot/checkpoint/stored-states.js';
 import type { RangeMappedEngine, RangeMapping } from '../../slot/engine/range-mapped-engine.js';
 import { internalKey, metaKey, nodeKey } from '../../slot/model/key-encoding.js';
@@ -20,6 +19,7 @@ import {
 } from '../../slot/model/range-records.js';
 import { initialConfiguration } from '../../slot/model/replica-descriptor.js';
 import { INDEX_RECORD, type Indexer, isIndexRecord, recordsIn } from '../../slot/model/secondary-index.js';
+import { SHARING_RECORD } from '../../slot/model/txn.js';
 import { encodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import type { EngineWrite } from '../../storage/engine/engine.js';

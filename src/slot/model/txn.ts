@@ -491,6 +491,9 @@ export interface Journal {
   onRollback(undo: () => void, bytes: number): void;
 }
 
+/** The internal record that lists the databases which share the slot's function libraries. */
+export const SHARING_RECORD = 'function-sharing';
+
 /** What a command can reach beyond its table's keys, because it runs once, on one node (`node/txn/surroundings.ts`). */
 export interface Surroundings {
   readonly tableId: number;
