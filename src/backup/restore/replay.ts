@@ -152,7 +152,10 @@ export class Replay {
     await slot.merge(await this.take(source, source.lastIndex));
   }
 
-  /** Ends the transactions and any merge that were in progress at the cut. */
+  /**
+   * Ends the transactions and any merge that were in progress at the cut. Also forgets which databases share the
+   * slot's libraries, because some of them may not be restored.
+   */
   private async settle(slot: ReplayedSlot, { groupId }: GroupHistory): Promise<void> {
     const { locks, internal } = slot.state;
     const { outcomes } = this.plan;
@@ -168,7 +171,6 @@ export class Replay {
     const names = [
       EXPECTED_SOURCE,
       MERGE_TARGET,
-      // It may name databases that are not restored.
       SHARING_RECORD,
       ...internal.namesWithPrefix(COMMITTED_PREFIX),
       ...listTxnRecords(internal).map(txnRecordName),

@@ -9,8 +9,13 @@
  * Without `View.surroundings`, as for a logged command of an earlier release, only the slot's own record is used.
  */
 import { hasFlag, ONE_DATABASE } from '../../slot/model/call-flags.js';
-import type { Surroundings, Txn, View, WriteContext } from '../../slot/model/txn.js';
-import { SHARING_RECORD } from '../../slot/model/txn.js';
+import {
+  SHARING_RECORD,
+  type Surroundings,
+  type Txn,
+  type View,
+  type WriteContext,
+} from '../../slot/model/txn.js';
 import { CommandError } from '../core/command-spec.js';
 import {
   findFunction,
