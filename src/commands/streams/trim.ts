@@ -141,6 +141,7 @@ export function trimStream(
   { keep, isApproximate, limit, references }: TrimSpec,
 ): number {
   const { rows } = stream;
+  if ('maxLength' in keep && rows.count <= keep.maxLength) return 0;
   const { from, to } = allEntries(stream);
   const count = to - from;
   const surplus =
@@ -219,6 +220,7 @@ function roundDownToNodes(surplus: number, count: number, first: number): number
  */
 function firstNodeSize(stream: EditableStream, count: number): number {
   const { entriesAdded, maxDeletedId } = readStreamHeader(stream);
-  const trimmedCount = maxDeletedId < firstId(stream) ? Number(entriesAdded) - count : 0;
+  const hasNoGaps = maxDeletedId === 0n || maxDeletedId < firstId(stream);
+  const trimmedCount = hasNoGaps ? Number(entriesAdded) - count : 0;
   return NODE_ENTRIES - (trimmedCount % NODE_ENTRIES);
 }
