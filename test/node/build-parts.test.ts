@@ -123,10 +123,11 @@ test('applying the part of any commands gives the same keys as running them', as
   assert.ok(seen.effects > 0 && seen.rows > 0, JSON.stringify(seen));
 });
 
-test('only large values that deterministic single-key commands have changed are logged as effects', async (t) => {
+test('only large values that a few deterministic single-key commands have changed are logged as effects', async (t) => {
   const store = await createStore(t);
   const cases: readonly (readonly [lines: string[], effects: string[], rows: string[]])[] = [
     [['HSET h:paged f v', 'HSET h:small f v', 'HGET h:inline f'], ['h:paged'], ['h:small']],
+    [['RPUSH l:paged u', 'RPUSH l:paged v', 'RPUSH l:paged w', 'RPUSH l:paged x'], [], ['l:paged']],
     [['LPUSH l:inline v'], ['l:inline'], []],
     [['SADD set:paged v', 'SPOP set:paged', 'SADD set:paged w'], [], ['set:paged']],
     [['LPUSH l:paged v', 'LMOVE l:paged l:inline LEFT LEFT'], [], ['l:inline', 'l:paged']],

@@ -6,15 +6,19 @@ import type { KeyRecord } from '../../slot/model/txn.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { keySize } from '../../slot/state/usage/key-size.js';
 import { encodeWriteSet, type GenerationChanges } from '../../slot/state/write-set.js';
-import { pageSize } from '../../slot/tree/page.js';
+import { pageSize, type TreePage } from '../../slot/tree/page.js';
 import type { Changes, KeyEffects } from '../../slot/txn/part.js';
 import { sumOf } from '../../util/lists.js';
 import type { TableTxn } from './table-txn.js';
 
 /** Writing a small record costs a replica less than running even one command, and needs no read. */
 const SMALL_RECORD_BYTES = 512;
-/** Smaller effects are not worth the time that measuring the changed pages takes. */
-const LARGE_EFFECTS_BYTES = 64 * 1024;
+/** Running a command costs a replica more than storing this many pages. Repeated commands tend to change the same pages. */
+const PAGES_PER_COMMAND = 2;
+/** The limit on what a batch logs in addition, in order to save the replicas from repeating commands. */
+const SPARE_BYTES_MAX = 256 * 1024;
+/** What a write set needs for a page, apart from its content. */
+const PAGE_OVERHEAD_BYTES = 8;
 const NO_CHANGES = encodeWriteSet({ records: new Map(), generations: [] }, 0)!;
 
 interface SlotChanges {
@@ -73,33 +77,44 @@ function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, 
     ? txn.table.groups.map(({ groupId }) => groupId)
     : txn.reads.byGroup.keys();
   for (const groupId of readGroupIds) bySlot.set(groupId, emptyChanges());
-  let effectsByName: Map<string, TableTxn['effects']> | undefined;
+  const chooseEffects = effectChooser(txn);
   for (const [name, record] of records) {
     const key = fromKeyName(name);
     const changes = bySlot.getOrInsertComputed(groupIdOfKey(txn.table, key), emptyChanges);
     const generation = generationOf(record);
     const pages = generation && pagesByGeneration.get(generation.name);
-    const bytes = generation === undefined ? keySize(name, record) : Number.POSITIVE_INFINITY;
-    if (logsEffects && bytes > SMALL_RECORD_BYTES && !txn.needRows.has(name)) {
-      effectsByName ??= Map.groupBy(txn.effects, (effect) => effect.name);
-      const commands = effectsByName.get(name)!.map(({ argv }) => argv);
-      const effectBytes = sumOf(commands, sizeOf);
-      if (effectBytes + SMALL_RECORD_BYTES < bytes && !dwarfsPages(effectBytes, pages)) {
-        changes.effects.push({ key, commands });
-        continue;
-      }
+    const commands = logsEffects ? chooseEffects(name, record, pages) : undefined;
+    if (commands !== undefined) changes.effects.push({ key, commands });
+    else {
+      changes.records.set(name, record);
+      if (pages !== undefined) changes.generations.push(pages);
     }
-    changes.records.set(name, record);
-    if (pages !== undefined) changes.generations.push(pages);
   }
   return bySlot;
 }
 
-/** Returns true if the effects are much larger than the changed pages, as when a value is overwritten repeatedly. */
-function dwarfsPages(effectBytes: number, changes: GenerationChanges | undefined): boolean {
-  if (effectBytes < LARGE_EFFECTS_BYTES) return false;
-  const pages = [...(changes?.pages.values() ?? [])];
-  return effectBytes > 2 * sumOf(pages, (page) => (page === undefined ? 0 : pageSize(page)));
+/** The function returns the commands to log for a key, or undefined if its rows are required or cheaper. */
+function effectChooser(txn: TableTxn) {
+  let effectsByName: Map<string, TableTxn['effects']> | undefined;
+  let spareBytes = SPARE_BYTES_MAX;
+  return (name: string, record: KeyRecord | undefined, pages?: GenerationChanges): Argv[] | undefined => {
+    const bytes = generationOf(record) === undefined ? keySize(name, record) : Number.POSITIVE_INFINITY;
+    if (bytes <= SMALL_RECORD_BYTES || txn.needRows.has(name)) return undefined;
+    effectsByName ??= Map.groupBy(txn.effects, (effect) => effect.name);
+    const commands = effectsByName.get(name)!.map(({ argv }) => argv);
+    const effectBytes = sumOf(commands, sizeOf);
+    if (effectBytes + SMALL_RECORD_BYTES >= bytes) return undefined;
+    if (pages === undefined) return generationOf(record) === undefined ? commands : undefined;
+    const extraBytes = sumOf([...pages.pages.values()], loggedBytes) - effectBytes / 2;
+    const savedBytes = (commands.length - 1) * PAGES_PER_COMMAND * txn.limits.pageBytesTarget;
+    if (extraBytes >= Math.min(spareBytes, savedBytes)) return commands;
+    spareBytes -= Math.max(0, extraBytes);
+    return undefined;
+  };
+}
+
+function loggedBytes(page: TreePage | undefined): number {
+  return PAGE_OVERHEAD_BYTES + (page === undefined ? 0 : pageSize(page));
 }
 
 function emptyChanges(): SlotChanges {
