@@ -32,8 +32,17 @@ export class SuspendableRun {
   ) {}
 
   start(): Reply | Promise<Reply> {
+    if (this.suspension.isRehearsal) return this.rehearse();
     const result = this.runSynchronously();
     return isInterruption(result) ? this.resume(result) : result;
+  }
+
+  private rehearse(): Reply {
+    try {
+      return this.runBriefly();
+    } catch (thrown) {
+      throw thrown instanceof SliceEnded ? new PageFault([]) : thrown;
+    }
   }
 
   private async resume(first: Interruption): Promise<Reply> {
@@ -53,15 +62,19 @@ export class SuspendableRun {
   }
 
   private runSynchronously(): Reply | Interruption {
-    const calls = this.createCalls({ kind: 'interrupt', suspension: this.suspension });
     const savepoint = this.txn.savepoint();
     try {
-      const reply = calls.runScript(() => this.runner.runBriefly(this.invocation, calls));
+      const reply = this.runBriefly();
       savepoint.release();
       return reply;
     } catch (thrown) {
       return rollBack(savepoint, thrown);
     }
+  }
+
+  private runBriefly(): Reply {
+    const calls = this.createCalls({ kind: 'interrupt', suspension: this.suspension });
+    return calls.runScript(() => this.runner.runBriefly(this.invocation, calls));
   }
 
   private async runSuspendably(suspension: Suspension): Promise<Reply | Interruption> {

@@ -222,7 +222,7 @@ export class ColdSlot {
     const names = [...command.heads, ...command.keys].map((key) => rowName(key, false)).concat(command.pages);
     this.shared.stats.pagesLoaded += names.length;
     const rows = await this.disks.engine.getMany(names.map((name) => keyInState(this.state.stateId, name)));
-    const header = [NOW_MS, this.state.keys, 0].map((number) => integer(number));
+    const header = [integer(NOW_MS), integer(this.state.keys), integer(0), bulk('grant'), NULL];
     return array([...header, ...rows.map((row) => (row === undefined ? NULL : bulk(row)))]);
   }
 }

@@ -101,11 +101,7 @@ const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] 
 ];
 
 /** These bugs show only when several features meet. */
-const INTERACTION_MUTANTS = [
-  'estimate-reported-as-measured',
-  'search-runs-last-in-multi',
-  'undeclared-keys-ignore-locks',
-];
+const INTERACTION_MUTANTS = ['estimate-reported-as-measured', 'search-runs-last-in-multi'];
 
 export function scenarioKindFor({ name, edits }: Mutant): ScenarioKind {
   if (INTERACTION_MUTANTS.includes(name)) return 'everything';

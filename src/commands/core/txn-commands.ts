@@ -65,11 +65,13 @@ export function readTxnCommand(view: View, command: TxnReadCommand): Reply {
   return names.some(slot.isLocked) ? NULL : integer(Number(slot.isUntouched(names, token)));
 }
 
-/** Replies with the slot's last timestamp, its key count, whether it has locks, and then one item for each request. */
+/** Replies with the slot's last timestamp, its key count, whether it has locks, its `GrantIds`, and an item for each request. */
 function fetchRows(view: View, slot: GrantedSlot, { heads, keys, pages }: FetchCommand): Reply {
   view.prefetch(heads, true);
   view.prefetch(keys);
   const items: Reply[] = [integer(slot.stampMs), integer(slot.keyCount), integer(Number(slot.hasLocks))];
+  const { current, previous } = slot.grantIds;
+  items.push(bulk(current), previous === undefined ? NULL : bulk(previous));
   const add = (key: Buffer, isHeadEnough: boolean): void => {
     const row = slot.encodedRecord(key, isHeadEnough);
     items.push(slot.isLocked(toKeyName(key)) ? LOCKED : row === undefined ? NULL : bulk(row));

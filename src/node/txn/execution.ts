@@ -28,6 +28,7 @@ import {
 } from '../../slot/model/txn.js';
 import { firstWatchedExpiryMs } from '../../slot/requests/watch-check.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
+import { pushAll } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { TableCommand, Watched } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
@@ -71,6 +72,7 @@ export interface UnitSource {
 }
 
 const COMMANDS_PER_MEMORY_CHECK = 32;
+const REHEARSED_NEEDS_MAX = 256;
 
 export class Execution implements Suspension {
   readonly txns = new Map<number, TableTxn>();
@@ -80,6 +82,8 @@ export class Execution implements Suspension {
   readonly journal = new AttemptJournal();
   /** The command that is running. */
   command!: TableCommand;
+  /** The number of times that a command has waited for data. */
+  loadCount = 0;
   /** The number of changes and messages so far. A unit that leaves it unchanged can safely run again. */
   private writeCount = 0;
   private source!: UnitSource;
@@ -205,7 +209,7 @@ export class Execution implements Suspension {
     const noticeCount = txn.notices.length;
     const savepoint = this.savepoint();
     try {
-      const outcome = this.apply(txn, command);
+      const outcome = this.apply(txn, command, this.script);
       if (outcome instanceof Promise) return this.awaitCommand(outcome, savepoint, txn, noticeCount);
       return this.finishCommand(outcome, savepoint, txn, noticeCount);
     } catch (error) {
@@ -247,6 +251,7 @@ export class Execution implements Suspension {
   private apply(
     txn: TableTxn,
     { argv, user, flags }: TableCommand,
+    suspension: Suspension,
   ): Outcome<Reply> | Promise<Outcome<Reply>> {
     const { topology } = this.deps;
     const { anchor, trackingNodeId } = this.source;
@@ -273,7 +278,7 @@ export class Execution implements Suspension {
       user,
       flags,
     };
-    const outcome = stateMachine.applySuspendable!(txn, argv, ctx, this.script);
+    const outcome = stateMachine.applySuspendable!(txn, argv, ctx, suspension);
     if (isReadCommand) {
       anchor.shared.stats.keysFound += txn.hits - hits;
       anchor.shared.stats.keysMissed += txn.misses - misses;
@@ -303,6 +308,51 @@ export class Execution implements Suspension {
     this.loaded.clear();
   }
 
+  /** Runs scripts in order, undoes them, and loads together what they have missed. */
+  async rehearse(scripts: Iterable<readonly [TableCommand, UnitSource]>): Promise<void> {
+    const needs: PageNeed[] = [];
+    const savepoint = this.savepoint();
+    try {
+      for (const [command, source] of scripts) {
+        if (isLoopBudgetSpent(this.deps.env)) await this.yield();
+        const missed = this.rehearseScript(command, source);
+        if (missed === undefined || needs.length + missed.length > REHEARSED_NEEDS_MAX) break;
+        pushAll(needs, missed);
+      }
+    } finally {
+      savepoint.rollBack();
+      for (const txn of this.txns.values()) txn.takeWrites();
+    }
+    if (needs.length > 0)
+      await this.loadFor(new PageFault(needs)).finally(() =>
+        this.endCommand(this.txnFor(this.command.tableId)),
+      );
+  }
+
+  /** Returns undefined if the script needs more than the data of some keys. */
+  private rehearseScript(command: TableCommand, source: UnitSource): readonly PageNeed[] | undefined {
+    [this.command, this.source] = [command, source];
+    this.sliceStartMs = Number.POSITIVE_INFINITY;
+    const { position } = this.journal;
+    try {
+      void this.apply(this.txnFor(command.tableId), command, this.rehearsal);
+      return [];
+    } catch (error) {
+      if (!(error instanceof PageFault)) throw error;
+      const { needs, isInOtherView } = error;
+      const isForKeys = needs.length > 0 && needs.every(({ kind }) => kind === 'record' || kind === 'page');
+      return isForKeys && !isInOtherView ? needs : undefined;
+    } finally {
+      // A full journal treats its entries as final.
+      this.journal.rollBack(position);
+    }
+  }
+
+  private get rehearsal(): Suspension {
+    const refuse = () => Promise.reject(new Blocked());
+    return { isRehearsal: true, shouldYield: () => this.shouldYield(), load: refuse, yield: refuse };
+  }
+
   // The `Suspension` of scripts.
 
   /** A script starts over when it first yields, so it gets a whole slice of its own. */
@@ -325,6 +375,7 @@ export class Execution implements Suspension {
 
   /** Makes the data of the current command's fault available. */
   async loadFor(fault: PageFault): Promise<void> {
+    this.loadCount++;
     if (!this.isReadOnly) this.memory.check();
     if (fault instanceof DatabasesFault) throw new NeedsDatabases();
     if (fault instanceof InternalFault) {

@@ -5,14 +5,17 @@ import { pageKey } from '../../slot/model/page-keys.js';
 import { PageFault, type PageNeed, type ScanRange } from '../../slot/model/txn.js';
 import type { Generation } from '../../slot/model/value-body.js';
 import type { CompactRecord } from '../../slot/state/pool/cached-record.js';
-import { PageMap } from '../../slot/state/pool/page-map.js';
 import type { PageId } from '../../slot/state/pool/page-pool.js';
 import { decodeCompactRecord, isStringHead } from '../../slot/state/record-codec.js';
 import { ScanIndex, type ScanIndexPage, scanPinName } from '../../slot/state/scan/scan-index.js';
 import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import { decodePage } from '../../slot/tree/page.js';
 import type { PageNumber, TreePage } from '../../slot/tree/tree.js';
+import { pageBytes } from './batch-memory.js';
 import { Refused } from './participant.js';
+import { RowCache } from './row-cache.js';
+
+const RECORD_OVERHEAD_BYTES = 256;
 
 /** The limit on what one attempt holds of the slots on other nodes. */
 export class FetchBudget {
@@ -26,8 +29,7 @@ export class FetchBudget {
 
 export abstract class FetchedRows {
   readonly slot = undefined;
-  private readonly records = new Map<string, { record: CompactRecord | undefined; lacksValue: boolean }>();
-  private readonly pages = new PageMap<TreePage>();
+  protected cache = new RowCache();
   private lazyScanIndex: ScanIndex | undefined;
 
   constructor(
@@ -36,24 +38,24 @@ export abstract class FetchedRows {
   ) {}
 
   hasRecord(name: string, isHeadEnough: boolean): boolean {
-    const fetched = this.records.get(name);
+    const fetched = this.cache.records.get(name);
     return fetched !== undefined && (isHeadEnough || !fetched.lacksValue);
   }
 
   record(key: Buffer, name: string, isHeadEnough: boolean): CompactRecord | undefined {
-    const fetched = this.records.get(name);
+    const fetched = this.cache.records.get(name);
     if (fetched !== undefined && (isHeadEnough || !fetched.lacksValue)) return fetched.record;
     throw new PageFault([{ kind: 'record', key, headOnly: isHeadEnough }]);
   }
 
   readPage(page: PageId): TreePage {
     this.prefetchPages(page.generation, [page.page]);
-    return this.pages.get(page)!;
+    return this.cache.pages.get(page)!;
   }
 
   prefetchPages(generation: Generation, pages: readonly PageNumber[]): void {
     const needs = pages.flatMap((page): PageNeed | [] =>
-      this.pages.get({ generation, page }) === undefined ? { kind: 'page', generation, page } : [],
+      this.cache.pages.get({ generation, page }) === undefined ? { kind: 'page', generation, page } : [],
     );
     if (needs.length > 0) throw new PageFault(needs);
   }
@@ -75,12 +77,15 @@ export abstract class FetchedRows {
     const bytes = row.kind === 'bulk' ? row.bytes : undefined;
     const lacksValue = mayBeHead && bytes !== undefined && isStringHead(bytes);
     this.budget.spend(bytes?.length ?? 0);
-    this.records.set(toKeyName(key), { record: bytes && decodeCompactRecord(bytes), lacksValue });
+    this.cache.bytes += RECORD_OVERHEAD_BYTES + key.length + (bytes?.length ?? 0);
+    this.cache.records.set(toKeyName(key), { record: bytes && decodeCompactRecord(bytes), lacksValue });
   }
 
   protected addPage(page: PageId, bytes: Buffer): void {
     this.budget.spend(bytes.length);
-    this.pages.set(page, decodePage(bytes));
+    const content = decodePage(bytes);
+    this.cache.bytes += pageBytes(content);
+    this.cache.pages.set(page, content);
   }
 
   /** Adds the keys that a scan of `range` has returned, in its order. `next` is where that scan would continue. */

@@ -1,11 +1,11 @@
 /**
- * Delays a batch that follows a commit in many slots. A batch costs an entry in each of its slots, whatever its size.
+ * Delays a batch that follows a large commit. A batch costs a round, and an entry in each of its slots, whatever its size.
  * Clients that get a reply tend to send their next request at once, and would otherwise just miss the next batch.
  */
 import type { Env, Timer } from '../../runtime/env.js';
 
-/** A commit with fewer parts costs less than the wait. */
-const PARTS_MIN = 4;
+/** After a commit with fewer parts and fewer units, the wait costs more than it saves. */
+const SIZE_MIN = 4;
 /** The share of the known clients to wait for. */
 const CLIENT_SHARE = 0.9;
 /** Neither the wait for the commit nor that for its clients takes longer. */
@@ -31,8 +31,8 @@ export class Gathering {
   ) {}
 
   /** Returns a function to call when the commit is about to reply to that many requests. */
-  onCommitStarted(partCount: number): (requestCount: number) => void {
-    if (partCount < PARTS_MIN || this.skipsLeft-- > 0) return () => {};
+  onCommitStarted(partCount: number, unitCount: number): (requestCount: number) => void {
+    if (Math.max(partCount, unitCount) < SIZE_MIN || this.skipsLeft-- > 0) return () => {};
     const { env } = this;
     const startMs = env.monotonicMs();
     const { promise, resolve } = Promise.withResolvers<void>();

@@ -222,6 +222,7 @@ export class GrantedSlots implements Participants {
       isByRange(this.topology.locate(groupId)!.table),
       this.budget,
       keys === distinct ? requested : new RequestedKeys(),
+      (previousGrantId) => this.node.retainedRows.take(groupId, previousGrantId),
     );
     if (outcome.kind === 'done')
       await Promise.try(() => participant.onFetched(outcome.replies[0]!, keys)).catch(ignoreRejection);
@@ -301,15 +302,31 @@ export class GrantedSlots implements Participants {
         slot.execute({ ...request, body: internalBatch(command), precomputed: receipts, done }, 0);
       });
     });
-    this.release();
+    this.end();
     void outcome.then(({ kind }) => {
-      if (kind === 'committed') this.availability.onRound(env.monotonicMs() - startMs);
+      if (kind !== 'committed') return;
+      this.availability.onRound(env.monotonicMs() - startMs);
+      this.retainRows(parts);
     });
     return outcome;
   }
 
   release(): void {
     if (this.isEnded) return;
+    this.retainRows([]);
+    this.end();
+  }
+
+  private retainRows(committed: readonly Part[]): void {
+    for (const [groupId, participant] of this.joined) {
+      const rows = participant instanceof RemoteParticipant ? participant.takeRows() : undefined;
+      if (rows === undefined) continue;
+      const changes = committed.find((part) => part.groupId === groupId)?.changes;
+      this.node.retainedRows.retain(groupId, rows.grantId, rows.cache, changes);
+    }
+  }
+
+  private end(): void {
     this.isEnded = true;
     this.keepAlive?.cancel();
     for (const groupId of this.asked.keys()) this.releaseSlot(groupId);

@@ -10,10 +10,12 @@ import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import type { RouteOutcome } from '../routing/route.js';
 import { type FetchBudget, FetchedRows, rowOfPage } from './fetched-rows.js';
 import { AttemptLost, Blocked, type DeclaredKeys, type Participant, Refused } from './participant.js';
+import { RowCache } from './row-cache.js';
 
 /** A record has up to about 64 KiB, so this bounds a reply. */
 export const ROWS_PER_FETCH_MAX = 256;
 const NAMES_PER_FETCH_MIN = 10_000;
+const FETCH_HEADER_ITEMS = 5;
 
 export class RemoteParticipant extends FetchedRows implements Participant {
   stampMs = 0;
@@ -22,6 +24,9 @@ export class RemoteParticipant extends FetchedRows implements Participant {
   private internals: Map<string, { readonly value: Buffer | undefined }> | undefined;
   /** The reply of a slot that serves no data, because it is being restored. */
   private rejection: Reply | undefined;
+  private grantId: string | undefined;
+  /** True if commands have waited for rows, now or under the previous grant. Declared keys come with the grant anyway. */
+  private isWorthRetaining = false;
 
   constructor(
     private readonly txnId: string,
@@ -29,6 +34,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
     isByRange: boolean,
     budget: FetchBudget,
     private readonly requested: RequestedKeys,
+    private readonly inherit?: (previousGrantId: string | undefined) => RowCache | undefined,
   ) {
     super(isByRange, budget);
   }
@@ -41,13 +47,29 @@ export class RemoteParticipant extends FetchedRows implements Participant {
     const [stampMs, keyCount, hasLocks] = reply.items.slice(0, 3).map(numberIn);
     this.stampMs = stampMs!;
     this.keyCount = hasLocks ? undefined : keyCount;
-    let at = 3;
+    if (this.grantId === undefined) this.onGrant(reply.items[3]!, reply.items[4]!);
+    let at = FETCH_HEADER_ITEMS;
     for (const key of heads.concat(keys)) {
       const row = reply.items[at++]!;
       if (row.kind === 'integer') this.locked.add(toKeyName(key));
-      else this.addRecord(key, row, at <= 3 + heads.length);
+      else this.addRecord(key, row, at <= FETCH_HEADER_ITEMS + heads.length);
     }
     for (const page of pages) this.addPage(page, bytesIn(reply.items[at++]!));
+  }
+
+  private onGrant(id: Reply, previousId: Reply): void {
+    this.grantId = bytesIn(id).toString();
+    const inherited = this.inherit?.(previousId.kind === 'null' ? undefined : bytesIn(previousId).toString());
+    this.isWorthRetaining = inherited !== undefined;
+    this.cache = inherited ?? this.cache;
+  }
+
+  /** Gives up the rows, so that a late reply cannot change them. */
+  takeRows(): { readonly grantId: string; readonly cache: RowCache } | undefined {
+    const { grantId, cache } = this;
+    if (grantId === undefined || !this.isWorthRetaining) return undefined;
+    [this.cache, this.isWorthRetaining] = [new RowCache(), false];
+    return { grantId, cache };
   }
 
   preload(declared: DeclaredKeys): Promise<void> | undefined {
@@ -63,6 +85,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
   async load(needs: readonly PageNeed[]): Promise<void> {
     const [first] = needs;
     if (first?.kind === 'range') return this.loadNames(first.scanRange);
+    this.isWorthRetaining = true;
     await this.fetchAll(needs.filter((need) => this.isMissing(need)));
     if (this.rejection !== undefined) throw new Refused(this.rejection);
     if (first?.kind === 'record' && this.locked.has(toKeyName(first.key))) throw new Blocked();

@@ -37,6 +37,7 @@ import type { LongScripts } from './long-scripts.js';
 import { PartRecovery, SWEEP_INTERVAL_MS } from './part-recovery.js';
 import type { Participants } from './participant.js';
 import { knowsTables, type PendingTxn } from './pending-txn.js';
+import { RetainedRows } from './row-cache.js';
 import { SlotAvailability } from './slot-availability.js';
 import { checkSpace } from './space-check.js';
 import { formatTables } from './txn-id.js';
@@ -77,6 +78,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
   readonly proposalBytesMax: number;
   readonly fatal: (reason: unknown) => void;
   readonly libraryStates: LibraryStates;
+  readonly retainedRows = new RetainedRows();
   private readonly queues = new Map<number, TxnQueue>();
   private readonly directReads = new DirectReads(this);
   private readonly availability: SlotAvailability;
@@ -106,6 +108,7 @@ export class Transactions implements DistTxnDriver, TxnQueueDeps {
     this.twoPhase.start();
     this.timer = every(this.env, SWEEP_INTERVAL_MS, () => {
       this.recovery.sweep();
+      this.retainedRows.sweep();
       for (const { state } of this.replicas.all) state.nameSnapshots.onTimePassed(SWEEP_INTERVAL_MS);
       for (const [tableId, queue] of this.queues) {
         queue.rejectExpired();

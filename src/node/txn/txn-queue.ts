@@ -12,7 +12,7 @@ import { STAGE } from '../../runtime/loop-stages.js';
 import { ANY_KEY, type Notice } from '../../slot/model/txn.js';
 import type { BusyReason, RejectionReason } from '../../slot/requests/request.js';
 import { LOG_END } from '../../slot/requests/wait-acks.js';
-import { pushAll } from '../../util/lists.js';
+import { pushAll, sumOf } from '../../util/lists.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { BatchFull } from './batch-memory.js';
 import { buildChanges } from './build-parts.js';
@@ -40,6 +40,7 @@ import {
   type PendingTxn,
   ReplyBudget,
 } from './pending-txn.js';
+import { Rehearsal } from './rehearsal.js';
 import { numberedDatabases } from './surroundings.js';
 import { formatTables, tablesOfTxn } from './txn-id.js';
 import type { TxnNode } from './txn-node.js';
@@ -213,6 +214,7 @@ export class TxnQueue {
     const { env, longScripts } = this.deps;
     const onLong = (reason: BusyReason | undefined): void => this.onLongScript(batch, reason);
     const endMs = env.cachedMonotonicMs() + BATCH_MS_MAX;
+    const rehearsal = new Rehearsal(env, execution, batch.txns, slots.logsEffects);
     for (let txn = batch.txns[0]; txn !== undefined; txn = batch.txns[0]) {
       const result: Result = { txn, replies: [], hasWritten: false };
       let failure: unknown;
@@ -225,10 +227,11 @@ export class TxnQueue {
         if (txn.watched.length > 0 && !(await execution.isUntouched(txn.watched, txn)))
           throw new Refused('watchConflict');
         const budget = new ReplyBudget();
-        for (const unit of txn.units) {
+        for (const [at, unit] of txn.units.entries()) {
           if (result.replies.length > 0 && (txn.runsAlone || batch.isLong || budget.isSpent(result.replies)))
             break;
           if (isLoopBudgetSpent(env) && results.length + result.replies.length > 0) await execution.yield();
+          if (rehearsal.isDue) await rehearsal.run(at);
           const isFirst = results.length + result.replies.length === 0;
           const { position } = execution.journal;
           const hasWritten = execution.run(unit, txn, result.replies);
@@ -254,7 +257,7 @@ export class TxnQueue {
       // The client's node sends the rest of a pipeline again.
       if (failure === undefined || result.replies.length > 0) results.push(result);
       else this.onFailure(txn, failure as Blocked | Refused, batch.isShared);
-      if (env.cachedMonotonicMs() > endMs) return;
+      if (env.cachedMonotonicMs() > endMs + rehearsal.spentMs) return;
     }
   }
 
@@ -313,7 +316,8 @@ export class TxnQueue {
         if (lacksEvents) this.deps.publish([ANY_KEY], groupId);
       }
     };
-    const onCommitEnded = this.gathering.onCommitStarted(parts.length);
+    const unitCount = sumOf(results, ({ txn }) => txn.units.length);
+    const onCommitEnded = this.gathering.onCommitStarted(parts.length, unitCount);
     const onOutcome = (outcome: CommitOutcome): void => {
       onCommitEnded(outcome.kind === 'committed' ? results.length : 0);
       if (outcome.kind === 'aborted') execution.journal.rollBack();

@@ -26,6 +26,11 @@ export interface Suspension {
   shouldYield(): boolean;
   /** Resolves when the script may continue. A rejection abandons it. */
   yield(): Promise<void>;
+  /**
+   * Set if the script runs only to find out what it will need. Instead of waiting, it throws a `PageFault`, which has no needs if it
+   * takes too long. Its changes stay, so the caller must roll them back.
+   */
+  readonly isRehearsal?: true;
 }
 
 export interface StateMachine<R> {

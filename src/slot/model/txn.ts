@@ -265,12 +265,20 @@ export interface View {
   readonly taskResult?: unknown;
 }
 
+export interface GrantIds {
+  /** Unique in the group. */
+  readonly current: string;
+  /** The previous grant, unless something other than its part has changed the slot since it was given. */
+  readonly previous: string | undefined;
+}
+
 /** What a transaction on another node needs to know about a slot whose grant it holds (`slot/requests/grants.ts`). */
 export interface GrantedSlot {
   /** The timestamp of the last entry. */
   readonly stampMs: number;
   readonly keyCount: number;
   readonly hasLocks: boolean;
+  readonly grantIds: GrantIds;
   readonly isLocked: (name: string) => boolean;
   /** Returns true if no key has changed since WATCH returned the token. */
   isUntouched(names: readonly string[], token: string): boolean;

@@ -14,6 +14,7 @@
 import type { Timer } from '../../runtime/env.js';
 import type { GrantCommand } from '../model/internal-commands.js';
 import type { Interval } from '../model/position.js';
+import type { GrantIds } from '../model/txn.js';
 import { isExpectedRange } from './range-check.js';
 import type { BusyReason, RejectionReason } from './request.js';
 import type { ServedSlot } from './served-slot.js';
@@ -55,6 +56,8 @@ export class Grants<R> {
   private turn = { startMs: 0, index: 0 };
   /** The ordinal of the newest lock that grants do not wait for. */
   private toleratedLock = 0;
+  /** The latest grant, and the log position up to which only its transaction has changed the state. */
+  private latest: { readonly id: string; readonly term: number; index: number } | undefined;
   private timer: Timer | undefined;
 
   constructor(
@@ -143,8 +146,24 @@ export class Grants<R> {
     if (isMoved) return this.reject((request) => request === next, 'moved');
     this.holder = this.waiting.shift();
     state.locks.grantee = next.txnId;
+    state.locks.grantIds = this.nextIds();
     this.usedAtMs = this.slot.env.cachedMonotonicMs();
     next.done(undefined);
+  }
+
+  /** Called when the part of the latest grant has got an entry without other writes. */
+  onPartLoggedAlone(): void {
+    this.latest!.index = this.slot.raft.lastIndex;
+  }
+
+  private nextIds(): GrantIds {
+    const { raft, state, earlyResolution } = this.slot;
+    const { latest } = this;
+    const index = earlyResolution.lastChangeAt(raft.lastIndex);
+    // Without a lock or a further entry, the part has been resolved early, and so is committed.
+    const follows = latest?.term === raft.term && latest.index === index && state.locks.hasNoLockHolders;
+    this.latest = { id: `${raft.term}.${this.turnCount}`, term: raft.term, index };
+    return { current: this.latest.id, previous: follows ? latest.id : undefined };
   }
 
   private get isDrained(): boolean {

@@ -217,6 +217,8 @@ export class Proposals<R> implements ClockEntryProposer {
       if (resolution !== undefined) this.slot.earlyResolution.onCarried(result.index);
       this.needsClockEntry &&= keepsExpiredKeys(entry);
       this.newestIndex = result.index;
+      if (writes.length === 1 && writes[0]!.followsIndex !== undefined)
+        this.slot.serving.admission.lockQueue.grants.onPartLoggedAlone();
       if (batch.length === 0) this.sweepIndex = result.index;
       if (writes.length === 0) return true;
       this.requests.onAppended(result.index, result.term, writes, entry);

@@ -74,6 +74,7 @@ export interface ServedSlot<R> extends Pick<IndexedSlot, 'isClosed'> {
   readonly serving: IndexedSlot['serving'] & {
     readonly activeExpiry: ActiveExpiry;
     readonly proposals: { readonly hasWork: boolean };
+    readonly admission: { readonly lockQueue: { readonly grants: { onPartLoggedAlone(): void } } };
   };
   /** See `slot/requests/early-resolution.ts`. */
   readonly earlyResolution: {

@@ -502,6 +502,7 @@ export class ReadView extends BaseView {
       stampMs: this.lastStampMs,
       keyCount: keys,
       hasLocks: !locks.hasNoLockHolders,
+      grantIds: locks.grantIds!,
       isLocked: (name) => locks.blocksWrite(name),
       isUntouched: (names, token) => watches.isUntouched(names, token),
       snapshotNames: (range) => this.state.nameSnapshots.take(txnId, range, nowMs, keys),

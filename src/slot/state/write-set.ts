@@ -50,6 +50,10 @@ export interface GenerationChanges {
   readonly pages: ReadonlyMap<PageNumber, TreePage | undefined>;
 }
 
+export interface WriteSetTarget extends Pick<EditHandleDeps, 'put' | 'writePage' | 'newGeneration'> {
+  writeDeletion(key: Buffer): void;
+}
+
 /**
  * An engine key starts with a u32 state id, which identifies the replica's data, and a u16 *area*. Areas from
  * this one on hold pages, and lower areas hold records.
@@ -123,7 +127,7 @@ export function encodeWriteSet(
  * allocates, and the page writes that follow are redirected to it.
  */
 export function applyWriteSet(
-  deps: EditHandleDeps & { writeDeletion(key: Buffer): void },
+  deps: WriteSetTarget,
   writeSet: Buffer,
   nowMs: number,
 ): { readonly dropsIndexes: boolean } {
@@ -149,7 +153,7 @@ export function applyWriteSet(
 }
 
 function applyPageWrites(
-  deps: EditHandleDeps,
+  deps: WriteSetTarget,
   input: ByteReader,
   localGenerations: ReadonlyMap<string, Generation>,
 ): void {
@@ -164,7 +168,7 @@ function applyPageWrites(
 }
 
 function localGenerationFor(
-  deps: EditHandleDeps,
+  deps: WriteSetTarget,
   key: Buffer,
   generation: Generation,
   localGenerations: Map<string, Generation>,

@@ -19,6 +19,7 @@ import {
   type LockSource,
   LockTable,
 } from '../model/lock-table.js';
+import type { GrantIds } from '../model/txn.js';
 import { decodePartRecord, lazyLocksOf, UNRESOLVED_PREFIX } from './part.js';
 
 const PREFIX = 'lock:';
@@ -84,6 +85,7 @@ function locksInRecord(
 export class KeyLocks {
   /** The transaction that holds this leader's grant (`slot/requests/grants.ts`). */
   grantee: string | undefined;
+  grantIds: GrantIds | undefined;
   /** The transaction whose resolution is applied, but not committed (`slot/requests/early-resolution.ts`). */
   resolvedEarly: string | undefined;
   /** The applied locks, by transaction id. */

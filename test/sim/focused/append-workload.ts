@@ -71,9 +71,9 @@ export class AppendWorkload {
     this.keysOf(tag).map((key) => this.appendTo(key));
 
   /** Appends in a script that declares another key. */
-  readonly appendUndeclared = (tag = this.randomTag()): Command[] => {
+  readonly appendUndeclared = (tag = this.randomTag(), declaredTag = tag): Command[] => {
     const { argv, settle } = this.appendTo(this.randomKey(tag));
-    return [{ argv: ['EVAL', APPEND_SCRIPT, '1', `${tag}declared`, ...argv.slice(1)], settle }];
+    return [{ argv: ['EVAL', APPEND_SCRIPT, '1', `${declaredTag}declared`, ...argv.slice(1)], settle }];
   };
 
   /** Watches a key, reads it, and appends to it. No other append may come between the read and this one. */

@@ -21,6 +21,8 @@ import { Traffic } from './traffic.js';
 
 export interface FocusedScenario {
   settings(random: Random): Scenario;
+  /** The default is the current level. */
+  readonly featureLevel?: number;
   /** Number of times that `round` runs. The cluster is healed and idle at the start of each round. */
   readonly rounds: number;
   round(run: FocusedRun): Promise<void>;
@@ -44,6 +46,7 @@ export class FocusedRun {
   /** Runs all rounds and the final checks. Resolves with the number of undecided keys. */
   async run(scenario: FocusedScenario): Promise<number> {
     const { sim, workload, traffic } = this;
+    if (scenario.featureLevel !== undefined) sim.placement.nodeFeatureLevel = scenario.featureLevel;
     await sim.start();
     for (let round = 0; round < scenario.rounds; round++) {
       workload.renewKeys();

@@ -5,7 +5,7 @@ import { readMutants } from '../mutation-testing.js';
 import { MUTANTS_BY_SCENARIO } from './mutants.js';
 import { FOCUSED_MINIMUMS, FOCUSED_SCENARIOS, simulateFocused } from './scenarios.js';
 
-for (const name of ['txn-failover', 'late-part', 'late-resolution', 'quick-restart']) {
+for (const name of ['txn-failover', 'late-part', 'late-resolution', 'quick-restart', 'remote-keys']) {
   test(`the focused scenario ${name} satisfies all invariants`, async () => {
     const { answered, faults } = await simulateFocused(1, name);
     assert.ok(answered >= FOCUSED_MINIMUMS.replies);

@@ -26,6 +26,12 @@ export const MUTANTS_BY_SCENARIO: Readonly<Record<string, readonly string[]>> = 
   'txn-topology': ['split-drops-locks', 'grant-ignores-stale-topology'],
   'async-txn-failover': ['async-part-acknowledged-early'],
   'watched-scripts': ['watch-ignores-undeclared-keys'],
+  'remote-keys': [
+    'rehearsal-not-undone',
+    'retained-rows-ignore-later-entry',
+    'retained-rows-ignore-shared-entry',
+  ],
+  'logged-scripts': ['undeclared-keys-ignore-locks'],
   'stale-leader': ['lease-kept-during-transfer', 'read-joins-earlier-round'],
   'lost-replies': ['overtaken-request-retried'],
   'late-appends': ['stale-reply-triggers-snapshot'],

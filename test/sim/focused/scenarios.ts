@@ -15,6 +15,7 @@ import {
   SLOW_DISK,
   STALE_LEADER,
 } from './raft-scenarios.js';
+import { LOGGED_SCRIPTS, REMOTE_KEYS, WATCHED_SCRIPTS } from './script-scenarios.js';
 import { BINLOG_PURGE, VALUE_LOG } from './storage-scenarios.js';
 import {
   ABANDONED_PARTS,
@@ -30,7 +31,6 @@ import {
   RESTART_WITH_PART,
   TXN_FAILOVER,
   TXN_TOPOLOGY,
-  WATCHED_SCRIPTS,
 } from './txn-scenarios.js';
 
 export const FOCUSED_SCENARIOS: ReadonlyMap<string, FocusedScenario> = new Map([
@@ -48,6 +48,8 @@ export const FOCUSED_SCENARIOS: ReadonlyMap<string, FocusedScenario> = new Map([
   ['txn-topology', TXN_TOPOLOGY],
   ['async-txn-failover', ASYNC_TXN_FAILOVER],
   ['watched-scripts', WATCHED_SCRIPTS],
+  ['remote-keys', REMOTE_KEYS],
+  ['logged-scripts', LOGGED_SCRIPTS],
   ['stale-leader', STALE_LEADER],
   ['lost-replies', LOST_REPLIES],
   ['late-appends', LATE_APPENDS],

@@ -41,7 +41,7 @@ const RECOVERY_MS = 3 * SWEEP_INTERVAL_MS;
 const FREQUENT_CHECKPOINTS = { checkpoint: { ...BASE_NODE.checkpoint, checkpointIntervalMs: 20 } };
 const CHECKPOINT_MS_MAX = 60;
 
-function fourSlots(random: Random, reads = pick(random, ['index', 'lease'] as const)): Scenario {
+export function fourSlots(random: Random, reads = pick(random, ['index', 'lease'] as const)): Scenario {
   const raft = { reads, leaseMs: 120, leaseMarginMs: 24, commitNoticeMs: pick(random, [0, 20]) };
   return focusedSettings({ cluster: { slots: TAGS.length }, raft });
 }
@@ -63,7 +63,7 @@ async function spreadLeaders(run: FocusedRun, count: number): Promise<Party[]> {
   return parties;
 }
 
-async function chooseParties(run: FocusedRun): Promise<Parties> {
+export async function chooseParties(run: FocusedRun): Promise<Parties> {
   const [anchor, participant] = (await spreadLeaders(run, 2)) as [Party, Party];
   return { anchor, participant, tags: [anchor.tag, participant.tag] };
 }
@@ -441,21 +441,5 @@ export const ASYNC_TXN_FAILOVER: FocusedScenario = {
     await run.sleepUpTo(STEP_MS_MAX);
     run.crash(asyncSlot.machine, run.pick(['kill', 'torn'] as const));
     await run.sleepUpTo(1500);
-  },
-};
-
-/** Watched transactions compete with scripts that write undeclared keys, and that wait for replication. */
-export const WATCHED_SCRIPTS: FocusedScenario = {
-  settings: () => focusedSettings({}),
-  rounds: 3,
-  async round(run) {
-    const { traffic, workload: w } = run;
-    const tag = run.pick(TAGS);
-    traffic.start([() => w.appendUndeclared(tag), () => w.appendIfUnchanged(tag)], 4000);
-    await run.sleepUpTo(20);
-    const resume = run.impair('stall', ['sync'], run.leader(run.table.groups[0]!.groupId)!);
-    await run.sleepUpTo(20);
-    resume();
-    await run.sleep(10);
   },
 };

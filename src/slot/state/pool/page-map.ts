@@ -22,4 +22,9 @@ export class PageMap<Value> {
     if (pages?.delete(page | 0)) this.size--;
     if (pages?.size === 0) this.generations.delete(generation.name);
   }
+
+  deleteGeneration({ name }: PageId['generation']): void {
+    this.size -= this.generations.get(name)?.size ?? 0;
+    this.generations.delete(name);
+  }
 }
