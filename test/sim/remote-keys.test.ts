@@ -1,4 +1,4 @@
-/** Tests how scripts get the undeclared keys of other nodes. Machine 1 leads the keys with `{b}`, and machine 2 those with `{a}`. */
+/** Tests transactions with the keys of other nodes. Machine 1 leads the keys with `{b}`, and machine 2 those with `{a}`. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { RemoteParticipant } from '../../src/node/txn/remote-participant.js';
@@ -65,4 +65,15 @@ test('inherited rows follow a list that is paged, changed by effects and rows, a
       assert.deepEqual(await client.run(call('lrange', '{a}list', '0', '-1')), [expected]);
     }
     assert.deepEqual(await client.run('LRANGE {a}list 0 -1'), [expected]);
+  }));
+
+test('a slot that rejects its part does not keep its grant', ({ mock }) =>
+  withScriptedFailover({ slots: 2 }, async (cluster) => {
+    await cluster.placeLeaders([1, 2]);
+    const remote = cluster.leaders[1]!;
+    mock.method(remote, 'isDiskFullFor', () => true);
+    const client = cluster.connect();
+    assert.match(String(await client.run('MSET {b}key 1 {a}key 1')), /disk/);
+    await cluster.pass(20);
+    assert.equal(remote.state.locks.grantee, undefined);
   }));

@@ -280,7 +280,7 @@ export class GrantedSlots implements Participants {
     const startMs = env.monotonicMs();
     const outcome = commitParts(this.node, this.topology, this.id, parts, (groupId, command, receipts) => {
       const slot = this.asked.get(groupId);
-      if (slot === undefined) this.left.add(groupId);
+      if (slot === undefined && command.kind === 'part') return this.sendPart(groupId, command);
       if (slot === undefined || (command.kind !== 'part' && !slot.isLeader))
         return this.send(groupId, 'write', command);
       const deadlineMs = this.node.env.cachedMonotonicMs() + this.node.router.settings.requestTimeoutMs;
@@ -307,6 +307,16 @@ export class GrantedSlots implements Participants {
       if (kind !== 'committed') return;
       this.availability.onRound(env.monotonicMs() - startMs);
       this.retainRows(parts);
+    });
+    return outcome;
+  }
+
+  /** A part ends the grant, unless the slot rejects it. */
+  private sendPart(groupId: number, part: InternalCommand): Promise<RouteOutcome> {
+    this.left.add(groupId);
+    const outcome = this.send(groupId, 'write', part);
+    void outcome.then(({ kind }) => {
+      if (kind === 'rejected') void this.send(groupId, 'write', { kind: 'release', txnId: this.id });
     });
     return outcome;
   }
