@@ -54,7 +54,7 @@ interface Result {
 }
 
 const NODES = 3;
-/** A new server's first warm-up is this many times as long, because it must compile the entire write path. */
+/** The first warm-up and that of BullMQ are this many times as long, because they run much code for the first time. */
 const FIRST_WARM_UP_FACTOR = 5;
 const ratiosMin = { home: 0.7, spread: 0.35, previous: 0.95 };
 const WORKLOADS: readonly Workload[] = [
@@ -185,16 +185,19 @@ async function measureJobs(workload: Workload, systems: readonly System[], conte
   const { rounds, jobs, 'warm-seconds': warmSeconds } = context.options;
   const turns = new Map(systems.map(({ name }) => [name, [] as JobResults[]]));
   const errors: string[] = [];
-  // The rounds up to 0 are the warm-up. Each takes a few seconds.
-  for (let round = 1 - Math.ceil(warmSeconds / 3); round <= rounds; round++) {
-    for (const system of systems) {
-      const targets = await system.targets('all');
-      const ports = times(NODES, (at) => targets[at % targets.length]!.port);
-      const turn = await runJobs(ports, jobs, 'bull', system.pids());
-      if (turn.errors.length > 0) errors.push(`${system.name}: ${turn.errors[0]}`);
-      if (round > 0) turns.get(system.name)!.push(turn);
-    }
+  const takeTurn = async (system: System): Promise<JobResults> => {
+    const targets = await system.targets('all');
+    const ports = times(NODES, (at) => targets[at % targets.length]!.port);
+    const turn = await runJobs(ports, jobs, 'bull', system.pids());
+    if (turn.errors.length > 0) errors.push(`${system.name}: ${turn.errors[0]}`);
+    return turn;
+  };
+  for (const system of systems) {
+    const endMs = performance.now() + 1000 * FIRST_WARM_UP_FACTOR * warmSeconds;
+    while (performance.now() < endMs) await takeTurn(system);
   }
+  for (let round = 0; round < rounds; round++)
+    for (const system of systems) turns.get(system.name)!.push(await takeTurn(system));
   checkErrors(context.report, workload.name, errors);
   const resultsOf = (phase: 'added' | 'processed') =>
     [...turns].map(([name, all]): Result => {
