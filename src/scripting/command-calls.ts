@@ -253,9 +253,15 @@ export class CommandCalls implements CommandExecutor {
     // Merging the needs would lose what a subclass tells `Suspension.load`.
     if (this.policy.kind === 'interrupt' && fault.constructor !== PageFault) throw fault;
     pushAll(this.missingPages, fault.needs);
+    const { environment } = this;
+    // A rehearsal goes on with the changes, so a command must not leave a value half changed.
+    const savepoint = environment.kind === 'write' ? environment.view.savepoint() : undefined;
     try {
-      return this.environment.view.dryRun(execute);
+      const reply = environment.view.dryRun(execute);
+      savepoint?.release();
+      return reply;
     } catch (thrown) {
+      savepoint?.rollBack();
       if (thrown instanceof CommandError) return error(thrown.message);
       throw thrown;
     }

@@ -61,7 +61,7 @@ export class LuaEngine implements ScriptEngine {
     suspension: Suspension,
   ): Reply | Promise<Reply> {
     const { invocation, flags } = this.prepare(script, input);
-    const { observer } = scriptCalls;
+    const observer = suspension.isRehearsal ? undefined : scriptCalls.observer;
     const createCalls = (policy: FaultPolicy): CommandCalls =>
       this.createCommandCalls(environment, flags, policy, observer);
     return new SuspendableRun(this.runner, invocation, createCalls, environment.view, suspension).start();

@@ -12,8 +12,9 @@ export class AttemptJournal implements Journal {
   /** It has a gap at each position that is in `undos`. */
   private reports: ((() => void) | undefined)[] = [];
   private readonly undos = new Map<number, () => void>();
+  /** The size of the entries up to and including each one. */
+  private totalBytes: number[] = [];
   private settled = 0;
-  private bytes = 0;
 
   /** A position to roll back to. */
   get position(): number {
@@ -39,7 +40,11 @@ export class AttemptJournal implements Journal {
   /** The new entry is never treated as final, because it may come from a run that has only guessed what it read. */
   private reserve(bytes: number): void {
     if (this.bytes + ENTRY_BYTES + bytes > BYTES_MAX) this.commit();
-    this.bytes += ENTRY_BYTES + bytes;
+    this.totalBytes.push(this.bytes + ENTRY_BYTES + bytes);
+  }
+
+  private get bytes(): number {
+    return this.totalBytes.at(-1) ?? 0;
   }
 
   commit(): void {
@@ -47,12 +52,13 @@ export class AttemptJournal implements Journal {
     this.settled += reports.length;
     this.reports = [];
     this.undos.clear();
-    this.bytes = 0;
+    this.totalBytes = [];
     for (const report of reports) report?.();
   }
 
   rollBack(position = 0): void {
     while (this.position > position && this.reports.length > 0) {
+      this.totalBytes.pop();
       if (this.reports.pop() !== undefined) continue;
       this.undos.get(this.position)!();
       this.undos.delete(this.position);
