@@ -181,6 +181,7 @@ export class ColdSlot {
       false,
       new FetchBudget(Number.POSITIVE_INFINITY),
       new RequestedKeys(),
+      () => undefined,
     );
     const participants: Participants = {
       logsEffects: true,

@@ -144,6 +144,16 @@ test('only large values that a few deterministic single-key commands have change
   }
 });
 
+test('rows do not replace effects if they would make a part too large', async (t) => {
+  const slot = await (await createStore(t)).open(POOL);
+  const { txn } = await slot.runTxn(
+    parse(Array.from({ length: 200 }, (_, at) => `HSET h:paged e${at + 1} new`)),
+  );
+  const effectCount = (bytesMax: number) =>
+    buildChanges([txn], [1], { timeMs: NOW_MS, logsEffects: true, bytesMax })?.get(1)?.effects.length;
+  assert.deepEqual([effectCount(1 << 24), effectCount(32 * 1024)], [0, 1]);
+});
+
 test('a replica removes the members that SPOP has returned', async (t) => {
   const store = await createStore(t);
   for (const name of Object.keys(SIZES)) {

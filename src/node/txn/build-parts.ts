@@ -16,7 +16,7 @@ const SMALL_RECORD_BYTES = 512;
 /** Running a command costs a replica more than storing this many pages. Repeated commands tend to change the same pages. */
 const PAGES_PER_COMMAND = 2;
 /** The limit on what a batch logs in addition, in order to save the replicas from repeating commands. */
-const SPARE_BYTES_MAX = 256 * 1024;
+const SPARE = { bytesMax: 256 * 1024, shareOfPart: 1 / 16 };
 /** What a write set needs for a page, apart from its content. */
 const PAGE_OVERHEAD_BYTES = 8;
 const NO_CHANGES = encodeWriteSet({ records: new Map(), generations: [] }, 0)!;
@@ -37,7 +37,7 @@ export function buildChanges(
   { timeMs, logsEffects, bytesMax }: { timeMs: number; logsEffects: boolean; bytesMax: number },
 ): Map<number, Changes> | undefined {
   const all = new Map<number, Changes>();
-  const divided = txns.map((txn) => divideBySlot(txn, logsEffects));
+  const divided = txns.map((txn) => divideBySlot(txn, logsEffects, bytesMax));
   const groupIds = new Set([...required, ...divided.flatMap((bySlot) => [...bySlot.keys()])]);
   for (const [at, txn] of txns.entries()) {
     const { isCleared: clears, dropsIndexes, changedInternals: internals } = txn;
@@ -69,7 +69,11 @@ function unchangedReads(txn: TableTxn, groupId: number): Changes['readKeys'] {
 }
 
 /** The result includes the slots that were only read. */
-function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, SlotChanges> {
+function divideBySlot(
+  txn: TableTxn,
+  logsEffects: boolean,
+  bytesMax: number,
+): ReadonlyMap<number, SlotChanges> {
   const { records, generations } = txn.toWriteSet();
   const pagesByGeneration = new Map(generations.map((changes) => [changes.generation.name, changes]));
   const bySlot = new Map<number, SlotChanges>();
@@ -77,7 +81,7 @@ function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, 
     ? txn.table.groups.map(({ groupId }) => groupId)
     : txn.reads.byGroup.keys();
   for (const groupId of readGroupIds) bySlot.set(groupId, emptyChanges());
-  const chooseEffects = effectChooser(txn);
+  const chooseEffects = effectChooser(txn, bytesMax);
   for (const [name, record] of records) {
     const key = fromKeyName(name);
     const changes = bySlot.getOrInsertComputed(groupIdOfKey(txn.table, key), emptyChanges);
@@ -94,9 +98,9 @@ function divideBySlot(txn: TableTxn, logsEffects: boolean): ReadonlyMap<number, 
 }
 
 /** The function returns the commands to log for a key, or undefined if its rows are required or cheaper. */
-function effectChooser(txn: TableTxn) {
+function effectChooser(txn: TableTxn, bytesMax: number) {
   let effectsByName: Map<string, TableTxn['effects']> | undefined;
-  let spareBytes = SPARE_BYTES_MAX;
+  let spareBytes = Math.min(SPARE.bytesMax, SPARE.shareOfPart * bytesMax);
   return (name: string, record: KeyRecord | undefined, pages?: GenerationChanges): Argv[] | undefined => {
     const bytes = generationOf(record) === undefined ? keySize(name, record) : Number.POSITIVE_INFINITY;
     if (bytes <= SMALL_RECORD_BYTES || txn.needRows.has(name)) return undefined;

@@ -11,11 +11,9 @@ import { ScanIndex, type ScanIndexPage, scanPinName } from '../../slot/state/sca
 import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import { decodePage } from '../../slot/tree/page.js';
 import type { PageNumber, TreePage } from '../../slot/tree/tree.js';
-import { pageBytes } from './batch-memory.js';
+import { pageBytes, recordBytes } from './batch-memory.js';
 import { Refused } from './participant.js';
 import { RowCache } from './row-cache.js';
-
-const RECORD_OVERHEAD_BYTES = 256;
 
 /** The limit on what one attempt holds of the slots on other nodes. */
 export class FetchBudget {
@@ -77,8 +75,9 @@ export abstract class FetchedRows {
     const bytes = row.kind === 'bulk' ? row.bytes : undefined;
     const lacksValue = mayBeHead && bytes !== undefined && isStringHead(bytes);
     this.budget.spend(bytes?.length ?? 0);
-    this.cache.bytes += RECORD_OVERHEAD_BYTES + key.length + (bytes?.length ?? 0);
-    this.cache.records.set(toKeyName(key), { record: bytes && decodeCompactRecord(bytes), lacksValue });
+    const name = toKeyName(key);
+    this.cache.bytes += recordBytes(name, undefined) + (bytes?.length ?? 0);
+    this.cache.records.set(name, { record: bytes && decodeCompactRecord(bytes), lacksValue });
   }
 
   protected addPage(page: PageId, bytes: Buffer): void {

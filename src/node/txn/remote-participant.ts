@@ -34,7 +34,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
     isByRange: boolean,
     budget: FetchBudget,
     private readonly requested: RequestedKeys,
-    private readonly inherit?: (previousGrantId: string | undefined) => RowCache | undefined,
+    private readonly inherit: (previousGrantId: string | undefined) => RowCache | undefined,
   ) {
     super(isByRange, budget);
   }
@@ -59,7 +59,7 @@ export class RemoteParticipant extends FetchedRows implements Participant {
 
   private onGrant(id: Reply, previousId: Reply): void {
     this.grantId = bytesIn(id).toString();
-    const inherited = this.inherit?.(previousId.kind === 'null' ? undefined : bytesIn(previousId).toString());
+    const inherited = this.inherit(previousId.kind === 'null' ? undefined : bytesIn(previousId).toString());
     this.isWorthRetaining = inherited !== undefined;
     this.cache = inherited ?? this.cache;
   }
