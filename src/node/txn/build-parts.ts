@@ -102,13 +102,15 @@ function effectChooser(txn: TableTxn, bytesMax: number) {
   let effectsByName: Map<string, TableTxn['effects']> | undefined;
   let spareBytes = Math.min(SPARE.bytesMax, SPARE.shareOfPart * bytesMax);
   return (name: string, record: KeyRecord | undefined, pages?: GenerationChanges): Argv[] | undefined => {
-    const bytes = generationOf(record) === undefined ? keySize(name, record) : Number.POSITIVE_INFINITY;
+    const isPaged = generationOf(record) !== undefined;
+    const bytes = isPaged ? Number.POSITIVE_INFINITY : keySize(name, record);
     if (bytes <= SMALL_RECORD_BYTES || txn.needRows.has(name)) return undefined;
     effectsByName ??= Map.groupBy(txn.effects, (effect) => effect.name);
     const commands = effectsByName.get(name)!.map(({ argv }) => argv);
     const effectBytes = sumOf(commands, sizeOf);
     if (effectBytes + SMALL_RECORD_BYTES >= bytes) return undefined;
-    if (pages === undefined) return generationOf(record) === undefined ? commands : undefined;
+    if (pages === undefined) return isPaged ? undefined : commands;
+    // Rows are free up to half the size of the effects. Beyond that, the commands that they save must pay for them.
     const extraBytes = sumOf([...pages.pages.values()], loggedBytes) - effectBytes / 2;
     const savedBytes = (commands.length - 1) * PAGES_PER_COMMAND * txn.limits.pageBytesTarget;
     if (extraBytes >= Math.min(spareBytes, savedBytes)) return commands;

@@ -1,7 +1,8 @@
 /**
  * Loads the undeclared keys of a batch's scripts together. Scripts run one after another, so each would otherwise wait
  * for its own round trips to another node or to the disk. Once one has waited, the rest are *rehearsed*: they run
- * without waiting, and are rolled back. That only warms the caches, so their values may be wrong, but must be well-formed.
+ * without waiting, and are rolled back. A rehearsed script may write wrong values, but never malformed ones, because the
+ * next one reads them.
  */
 import { lookupCommand } from '../../commands/core/command-table.js';
 import type { Env } from '../../runtime/env.js';

@@ -25,7 +25,7 @@ export class RowCache {
   /** An upper bound on its memory. */
   bytes = 0;
 
-  /** Follows a committed part. Whatever the slot computes for itself is forgotten. */
+  /** Applies a committed part. Drops the keys with effects or a new generation, whose rows only the slot knows. */
   apply({ writeSet, effects, timeMs }: Changes): void {
     const { records, pages } = this;
     const set = (key: Buffer, record?: KeyRecord): void => {
