@@ -197,6 +197,20 @@ test('a slot keeps its keys if the engine has forgotten the split that created i
   assert.equal(await client.query('EXISTS', ...RECENT), RECENT.length - suspect.length);
 });
 
+test('a transaction that is undone because one slot has lost its part is reported in all slots', async () => {
+  await start();
+  await save(['cut']);
+  await talus('slot', 'split', 'default', '1', '--at', '9000', '--wait');
+  // The reply precedes the resolution.
+  await client.query('MSET', ...RECENT.flatMap((key) => [key, 'v']));
+  await cluster.kill('node-1');
+  await stop();
+  flipValue(directory, LOGS, 'cut');
+  const { suspect } = await salvageAndStart();
+  const values = (await client.query('MGET', ...RECENT)) as unknown[];
+  assert.deepEqual(suspect.toSorted(), RECENT.filter((_, at) => values[at] === null).toSorted());
+});
+
 test('a slot keeps the keys of both halves if the engine has forgotten their merge', async () => {
   await start();
   await save(RECENT);

@@ -1,5 +1,5 @@
 /**
- * Salvages one replica: its last checkpoint, and the log entries that follow it without a gap.
+ * Salvages each replica: its last checkpoint, and the log entries that follow it without a gap.
  *
  * A replica that has lost anything differs from its peers, and may have forgotten a vote. Unless it is the only one,
  * or the operator has given up on the others, it stays quarantined.
@@ -24,7 +24,7 @@ import { desiredMemberIds } from '../topology/members.js';
 import type { FoundReplica } from './inventory.js';
 import { finishLostMerges, fitToTopology, type HandoverDeps } from './lost-handovers.js';
 import type { SalvageOutput } from './output.js';
-import { PartKeys } from './part-keys.js';
+import { type KnownParts, keysOfOrphans, PartKeys } from './part-keys.js';
 import { hasLosses, type SlotSummary } from './report.js';
 import { type CopyDeps, StateCopy } from './state-copy.js';
 
@@ -45,7 +45,31 @@ interface Resumption {
   readonly dropped: readonly BinlogEntry[];
 }
 
-export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplica): Promise<SlotSummary> {
+interface SalvagedReplica {
+  readonly groupId: number;
+  readonly summary: SlotSummary;
+  readonly copy: StateCopy;
+  readonly known: KnownParts;
+}
+
+export async function salvageReplicas(
+  deps: ReplicaCopyDeps,
+  replicas: readonly FoundReplica[],
+): Promise<SlotSummary[]> {
+  const salvaged: SalvagedReplica[] = [];
+  for (const replica of replicas) salvaged.push(await salvageReplica(deps, replica));
+  // A quarantined replica gets its parts back from its peers.
+  const damaged = new Map(
+    salvaged
+      .filter(({ summary }) => hasLosses(summary) && !summary.quarantined)
+      .map(({ groupId, known }) => [groupId, known]),
+  );
+  for (const { copy, known } of salvaged)
+    for (const key of keysOfOrphans(known, damaged)) await copy.report(key, 'suspect');
+  return salvaged.map(({ summary }) => summary);
+}
+
+async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplica): Promise<SalvagedReplica> {
   const { descriptor, log, state } = replica;
   const location = deps.view.locate(descriptor.groupId);
   const summary: SlotSummary = {
@@ -80,6 +104,7 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
   }
   const parts = new PartKeys(copy.internal);
   const partKeys = [...parts.follow(pending), ...parts.unresolvedKeys];
+  const salvaged = { groupId: descriptor.groupId, summary, copy, known: parts.known() };
   if (meta !== undefined || handover !== undefined)
     await reportDependents(copy, summary, pending, partKeys, descriptor.isByRange === true);
   if (!handover?.isClipped) await notePendingSplits(deps, stateId, pending);
@@ -90,7 +115,7 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
   const hasPeers = voters.some((member) => member !== descriptor.memberId);
   summary.quarantined = hasLosses(summary) && hasPeers && !deps.isUnsafe;
   const { output } = deps;
-  if (output === undefined) return summary;
+  if (output === undefined) return salvaged;
   if (meta !== undefined && hasLosses(summary)) await output.markAsSalvaged(stateId);
   const replicaId = await writeReplica(
     output,
@@ -101,7 +126,7 @@ export async function salvageReplica(deps: ReplicaCopyDeps, replica: FoundReplic
   );
   if (summary.quarantined)
     output.quarantined.push({ replicaId, why: recorded ?? 'a salvage found that it has lost data' });
-  return summary;
+  return salvaged;
 }
 
 async function planResumption(

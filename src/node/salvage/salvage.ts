@@ -29,8 +29,8 @@ import { readTopology } from '../topology/topology-file.js';
 import { TopologyView } from '../topology/topology-view.js';
 import { type Assignment, Inventory } from './inventory.js';
 import { SalvageOutput } from './output.js';
-import { salvageReplica } from './replica-copy.js';
-import type { SalvageListener, SalvageSummary, SlotSummary } from './report.js';
+import { salvageReplicas } from './replica-copy.js';
+import type { SalvageListener, SalvageSummary } from './report.js';
 import { readOnlyFiles, SalvageSource } from './source.js';
 
 export interface SalvageOptions {
@@ -91,8 +91,7 @@ export async function salvage(
       pendingSplits,
       newStateId,
     };
-    const slots: SlotSummary[] = [];
-    for (const replica of replicas) slots.push(await salvageReplica(deps, replica));
+    const slots = await salvageReplicas(deps, replicas);
     await output?.put(nodeKey('counter', 0), u32(inventory.lastStateId));
     await output?.finish(directory);
     return {
