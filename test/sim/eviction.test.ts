@@ -103,6 +103,21 @@ test('eviction keeps up in many slots whose reads are slow', () =>
     assert.ok(sizeLimits.usedBytes(0)! < 1.15 * limit, `${sizeLimits.usedBytes(0)} bytes`);
   }));
 
+test('a slot does not evict the share of a slot whose evictions are slow to commit', () =>
+  withCache({ machines: 1, slots: 2, replicas: 1 }, async (cache) => {
+    const { sim } = cache;
+    await cache.limit(1e6, 'allkeys-random');
+    await fill(cache, names('key', 2000));
+    const limit = Math.round(0.7 * (await cache.usedBytes()));
+    const node = sim.machines[0]!.node!;
+    const slow = node.replicas.get(sim.groupIds()[0]!)!;
+    const execute = slow.execute.bind(slow);
+    slow.execute = (...args) => void node.runtime.env.after(450, () => execute(...args));
+    await cache.limit(limit, 'allkeys-random');
+    const usedBytes = node.sizeLimits.usedBytes(0)!;
+    assert.ok(usedBytes > 0.97 * limit && usedBytes <= limit, `${usedBytes} of ${limit} bytes`);
+  }));
+
 test('a new leader measures urgently if the table is above its limit', () =>
   withCache({ slots: 1 }, async (cache) => {
     await cache.limit(10_000, 'volatile-lru');

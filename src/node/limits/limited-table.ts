@@ -133,7 +133,11 @@ export class LimitedTable {
     const cutoff = findCutoff(bands, excess * EXCESS_PER_CUTOFF);
     const coldBytes = (band: ColdnessBand): number => (band.coldness >= cutoff ? band.bytes : 0);
     const damping = this.remoteBytes > 0 ? DAMPING_WITH_OTHER_LEADERS : 1;
-    const share = (excess * damping) / Math.max(1, sumOf(bands, coldBytes));
+    const localColdBytes = sumOf(evictors, (evictor) => sumOf(evictor.bands, coldBytes));
+    const localExcess = (excess * damping * localColdBytes) / Math.max(1, sumOf(bands, coldBytes));
+    // Evictions in flight count for all slots, or a fast slot would repeat the share of a slow one.
+    const evictingBytes = sumOf(evictors, (evictor) => evictor.evictingBytes);
+    const share = (localExcess - evictingBytes) / Math.max(1, localColdBytes);
     // The job's share of the time grows in proportion to the excess.
     // Debt above 1 would also slow down other tables, so this table has its own write pressure.
     // Inherited sizes count too, because a new leader must measure its slot before it can evict.

@@ -42,6 +42,8 @@ const MEASUREMENT_URGENT_AFTER_MS = 1000;
 export class SlotEvictor {
   readonly usage: SlotUsage;
   bands: readonly ColdnessBand[] = [];
+  /** The total size of the keys in `evicting`. */
+  evictingBytes = 0;
   private bandsExpireAtMs = Number.NEGATIVE_INFINITY;
   private readonly term: number;
   private readonly measurement: RecurringJob;
@@ -52,9 +54,8 @@ export class SlotEvictor {
   private bytesToEvict = 0;
   private cutoff = 0;
   private debt = 0;
-  /** The names of the keys whose eviction has been proposed but not applied, and their total size. */
+  /** The names of the keys whose eviction has been proposed but not applied. */
   private readonly evicting = new Set<string>();
-  private evictingBytes = 0;
   private entriesInFlight = 0;
 
   constructor(
@@ -127,9 +128,9 @@ export class SlotEvictor {
     this.bands = bands;
   }
 
-  /** Replaces the previous request. `bytes` includes the evictions in flight, and `debt` is 0 below the limit. */
+  /** Replaces the previous request. `bytes` is in addition to the evictions in flight, and `debt` is 0 below the limit. */
   request(bytes: number, cutoff: number, debt: number): void {
-    this.bytesToEvict = bytes - this.evictingBytes;
+    this.bytesToEvict = bytes;
     this.cutoff = cutoff;
     this.debt = debt;
     if (!this.usage.isMeasured) this.measurement.wake();
