@@ -8,7 +8,7 @@ import { clusterForTest } from '../../testkit/fixtures.js';
 import { signal } from '../../testkit/processes.js';
 import { eventually } from '../../testkit/wait.js';
 
-const SLAB_BYTES = 512 * 1024;
+const SLAB_BYTES = 500_000;
 const ROUNDS = 20;
 const WAIT_MS_MAX = 60_000;
 const LONG_TEXT = 'v'.repeat(300);
@@ -33,31 +33,33 @@ const KEPT: Readonly<Record<string, readonly string[]>> = {
 };
 
 test('stored data, scripts and subscriptions pin no slabs of the buffer pool', async (context) => {
-  const file = join(temporaryDirectory(context), 'live-bytes');
+  const file = join(temporaryDirectory(context), 'live-slabs');
   const environment = {
     NODE_OPTIONS: `--import=${import.meta.resolve('./pool-probe.js')}`,
     PROBE_FILE: file,
     PROBE_SLAB_BYTES: `${SLAB_BYTES}`,
   };
   const cluster = await clusterForTest(context, { nodes: 1, args: ['--slots', '2'], environment });
-  const liveBytes = async () => {
+  const liveSlabs = async () => {
     rmSync(file, { force: true });
     signal(cluster.pidOf('node-1'), 'SIGUSR2');
     await eventually('the probe has answered', () => existsSync(file), WAIT_MS_MAX);
-    return Number(readFileSync(file, 'utf8'));
+    const slabs = Number(readFileSync(file, 'utf8'));
+    assert.ok(slabs > 0, 'the probe finds the slab that is in use');
+    return slabs;
   };
   const [client, filler] = [await cluster.connect(1, WAIT_MS_MAX), await cluster.connect(1, WAIT_MS_MAX)];
   context.after(() => [client, filler].map((one) => one.close()));
   const pinning = [];
   for (const [name, lines] of Object.entries(KEPT)) {
-    const before = await liveBytes();
+    const before = await liveSlabs();
     for (let round = 0; round < ROUNDS; round++) {
       for (const line of lines) await client.query(...line.replaceAll('#', `${round}`).split(' '));
       // The node reads this into the pool, so the next round gets another slab.
       await filler.query('HEXISTS', 'missing', 'x'.repeat(SLAB_BYTES));
     }
-    const slabs = ((await liveBytes()) - before) / SLAB_BYTES;
-    if (slabs > ROUNDS / 2) pinning.push(`${name}: ${Math.round(slabs)} slabs`);
+    const slabs = (await liveSlabs()) - before;
+    if (slabs > ROUNDS / 2) pinning.push(`${name}: ${slabs} slabs`);
   }
   assert.deepEqual(pinning, []);
 });

@@ -1,22 +1,16 @@
 /**
- * Preloaded into a node by `pinned-buffers.test.ts`. Makes the slabs of the buffer pool so large that pinned ones
- * stand out, and on SIGUSR2 writes the size of the live buffers to a file.
+ * Preloaded into a node by `pinned-buffers.test.ts`. Gives the slabs of the buffer pool a size that no other buffer
+ * has, and on SIGUSR2 writes the number of live slabs to a file.
  */
 import { renameSync, writeFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { queryObjects } from 'node:v8';
 
 Object.defineProperty(Buffer, 'poolSize', { get: () => Number(process.env.PROBE_SLAB_BYTES), set: () => {} });
 
-process.on('SIGUSR2', async () => {
-  setFlagsFromString('--expose-gc');
-  // The memory of dead buffers is released in the background.
-  for (let round = 0; round < 2; round++) {
-    runInNewContext('gc')();
-    await sleep(100);
-  }
+process.on('SIGUSR2', () => {
+  const size = new RegExp(`\\[byteLength\\]: ${Buffer.allocUnsafe(1).buffer.byteLength}\\b`);
+  const slabs = queryObjects(ArrayBuffer, { format: 'summary' }).filter((summary) => size.test(summary));
   const path = process.env.PROBE_FILE!;
-  writeFileSync(`${path}.tmp`, `${process.memoryUsage().arrayBuffers}`);
+  writeFileSync(`${path}.tmp`, `${slabs.length}`);
   renameSync(`${path}.tmp`, path);
 });
