@@ -59,14 +59,11 @@ export class PartKeys {
 
 /**
  * Returns the keys of the unresolved parts that recovery will abort because another slot lacks its part. If that slot has
- * lost it, the transaction may have been acknowledged. `damaged` has the slots with losses, by group id.
+ * lost it, the transaction may have been acknowledged. `lossy` has the slots with losses, by group id.
  */
-export function keysOfOrphans(
-  { unresolved }: KnownParts,
-  damaged: ReadonlyMap<number, KnownParts>,
-): Buffer[] {
+export function keysOfOrphans({ unresolved }: KnownParts, lossy: ReadonlyMap<number, KnownParts>): Buffer[] {
   return [...unresolved]
-    .filter(([txnId, { groupIds }]) => groupIds.some((id) => damaged.get(id)?.txnIds.has(txnId) === false))
+    .filter(([txnId, { groupIds }]) => groupIds.some((id) => lossy.get(id)?.txnIds.has(txnId) === false))
     .flatMap(([, part]) => keysOfPart(part));
 }
 

@@ -59,13 +59,13 @@ export async function salvageReplicas(
   const salvaged: SalvagedReplica[] = [];
   for (const replica of replicas) salvaged.push(await salvageReplica(deps, replica));
   // A quarantined replica gets its parts back from its peers.
-  const damaged = new Map(
+  const lossy = new Map(
     salvaged
       .filter(({ summary }) => hasLosses(summary) && !summary.quarantined)
       .map(({ groupId, known }) => [groupId, known]),
   );
   for (const { copy, known } of salvaged)
-    for (const key of keysOfOrphans(known, damaged)) await copy.report(key, 'suspect');
+    for (const key of keysOfOrphans(known, lossy)) await copy.report(key, 'suspect');
   return salvaged.map(({ summary }) => summary);
 }
 
