@@ -1,11 +1,13 @@
 /** Tests the memory limits that a node derives from the size of its buffer pool. */
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { logMemoryBytesLimit } from '../../src/node/config/config.js';
 import { heapShortfallBytes, tableLimits, writeBufferBytes } from '../../src/node/config/memory-limits.js';
 import { monitorGarbage } from '../../src/runtime/memory/garbage-monitor.js';
 import { heapGrowthPercent } from '../../src/runtime/memory/heap-growth.js';
+import { TALUS } from '../../testkit/admin.js';
 import { run } from '../../testkit/child.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
@@ -52,10 +54,11 @@ test('reports the shortfall if the heap is too small for the pool', () => {
   assert.equal(heapShortfallBytes({ poolBytes: 256 * MIB, dirtyBytesMax: 256 * MIB }, 512 * MIB), 384 * MIB);
 });
 
-test('this V8 version supports the flags that limit heap growth', async () => {
+test('this V8 version supports the flags that a node sets', async () => {
   const { stdout } = await run(process.execPath, ['--v8-options']);
-  assert.match(stdout, /^ +--heap-growing-percent /m);
-  assert.match(stdout, /^ +--allocation-site-pretenuring /m);
+  const names = [...readFileSync(TALUS, 'utf8').matchAll(/'--(?:no-)?([a-z-]+)/g)].map(([, name]) => name);
+  assert.ok(names.includes('heap-growing-percent') && names.includes('allocation-site-pretenuring'));
+  for (const name of names) assert.match(stdout, new RegExp(`^ +--${name} `, 'm'));
 });
 
 test('resident memory near the limit takes up to a quarter of the root from the other accounts', async () => {
