@@ -13,7 +13,12 @@
  */
 
 import { FEATURE_LEVEL, SCRIPT_LEVEL_CHECK_LEVEL } from '../cluster/features.js';
-import { type Args, CommandError } from '../commands/core/command-spec.js';
+import {
+  type Args,
+  CommandError,
+  type ReadCommand,
+  type WriteCommand,
+} from '../commands/core/command-spec.js';
 import {
   isRead,
   isWrite,
@@ -31,7 +36,7 @@ import type { ScriptEngine, ScriptEnvironment, Suspension } from '../commands/sc
 import { error, type Reply } from '../resp/reply.js';
 import { hasFlag, ONE_DATABASE } from '../slot/model/call-flags.js';
 import { PageFault, type PageNeed, type ReadContext, type Savepoint, type View } from '../slot/model/txn.js';
-import { InvariantError } from '../util/assert.js';
+import { InvariantError, invariant } from '../util/assert.js';
 import { toLatin1 } from '../util/bytes.js';
 import { pushAll, sumOf } from '../util/lists.js';
 import type { ScriptCallObserver } from './call-observer.js';
@@ -200,54 +205,55 @@ export class CommandCalls implements CommandExecutor {
     );
   }
 
+  /** Converts a `CommandError` into an error reply, and undoes the partial writes of a failed command. */
   private dispatch(request: Request): Reply {
-    const { environment, engine } = this;
-    const { spec, argv: originalArgv } = request;
-    const argv = rewriteArgsForScript(spec.name, originalArgv, environment.view);
-    if (isRead(spec))
-      return this.runCommand(request, () =>
-        spec.readDeterministic !== undefined &&
-        (environment.kind === 'write' || environment.view.avoidsLocalState)
-          ? spec.readDeterministic(environment.view, argv)
-          : spec.read(environment.view, argv, environment.context, engine),
-      );
-    if (!isWrite(spec)) return deterministicReply(spec.name, argv, this.context) ?? NOT_ALLOWED;
-    if (environment.kind === 'read') return READ_ONLY;
-    const { view, context } = environment;
-    return this.runCommand(
-      request,
-      () => {
-        const publishEvents = recordKeyspaceEvents(spec, view, argv, context.nowMs);
-        const reply = runWrite(view, request, spec, argv, context, engine);
-        if (traitsOf(spec).coversDatabases && !hasFlag(context, ONE_DATABASE))
-          view.surroundings?.clearOtherDatabases();
-        publishEvents?.(reply);
-        return reply;
-      },
-      view.savepoint(),
-    );
-  }
-
-  /**
-   * Runs one command and converts a `CommandError` into an error reply. `savepoint` undoes the partial writes
-   * of a failed command.
-   */
-  private runCommand({ spec, argv, keys }: Request, execute: () => Reply, savepoint?: Savepoint): Reply {
+    const { environment } = this;
+    const { spec, keys } = request;
+    const argv = rewriteArgsForScript(spec.name, request.argv, environment.view);
+    if (!isRead(spec) && !isWrite(spec))
+      return deterministicReply(spec.name, argv, this.context) ?? NOT_ALLOWED;
+    let savepoint: Savepoint | undefined;
+    if (isWrite(spec)) {
+      if (environment.kind === 'read') return READ_ONLY;
+      savepoint = environment.view.savepoint();
+    }
     try {
       // Prefetch, so that all missing keys cause a single page fault.
-      if (keys.length > 1) this.environment.view.prefetch(keys, 'isBlind' in spec && spec.isBlind?.(argv));
-      const reply = execute();
+      if (keys.length > 1) environment.view.prefetch(keys, spec.isBlind?.(request.argv) === true);
+      const reply = this.execute(request, spec, argv);
       savepoint?.release();
       return reply;
     } catch (thrown) {
       savepoint?.rollBack();
-      if (thrown instanceof PageFault) return this.continueSpeculatively(thrown, execute);
+      if (thrown instanceof PageFault) return this.continueSpeculatively(thrown, request, spec, argv);
       if (!(thrown instanceof CommandError)) throw thrown;
       return error(thrown.message);
     }
   }
 
-  private continueSpeculatively(fault: PageFault, execute: () => Reply): Reply {
+  private execute(request: Request, spec: ReadCommand | WriteCommand, argv: Args): Reply {
+    const { environment, engine } = this;
+    if (isRead(spec))
+      return spec.readDeterministic !== undefined &&
+        (environment.kind === 'write' || environment.view.avoidsLocalState)
+        ? spec.readDeterministic(environment.view, argv)
+        : spec.read(environment.view, argv, environment.context, engine);
+    invariant(environment.kind === 'write', 'a read-only script has reached a write command');
+    const { view, context } = environment;
+    const publishEvents = recordKeyspaceEvents(spec, view, argv, context.nowMs);
+    const reply = runWrite(view, request, spec, argv, context, engine);
+    if (spec.routing === 'databases' && !hasFlag(context, ONE_DATABASE))
+      view.surroundings?.clearOtherDatabases();
+    publishEvents?.(reply);
+    return reply;
+  }
+
+  private continueSpeculatively(
+    fault: PageFault,
+    request: Request,
+    spec: ReadCommand | WriteCommand,
+    argv: Args,
+  ): Reply {
     const needsOnlyKeyData = fault.needs.every(({ kind }) => kind === 'record' || kind === 'page');
     if (!needsOnlyKeyData || fault.isInOtherView || this.policy.kind === 'suspend') throw fault;
     // Merging the needs would lose what a subclass tells `Suspension.load`.
@@ -257,7 +263,7 @@ export class CommandCalls implements CommandExecutor {
     // A rehearsal goes on with the changes, so a command must not leave a value half changed.
     const savepoint = environment.kind === 'write' ? environment.view.savepoint() : undefined;
     try {
-      const reply = environment.view.dryRun(execute);
+      const reply = environment.view.dryRun(() => this.execute(request, spec, argv));
       savepoint?.release();
       return reply;
     } catch (thrown) {

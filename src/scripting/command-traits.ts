@@ -1,7 +1,4 @@
-/**
- * What a script's call needs to know about a command, derived once from its spec. Specs have many different shapes, which
- * makes every access to one slow.
- */
+/** What a script's call needs to know about a command, derived once from its spec. */
 import type { CommandSpec } from '../commands/core/command-spec.js';
 import { mayReplicate } from '../commands/core/command-table.js';
 
@@ -9,7 +6,6 @@ export interface CommandTraits {
   readonly isForbidden: boolean;
   readonly mayReplicate: boolean;
   readonly claimsAllKeys: boolean;
-  readonly coversDatabases: boolean;
 }
 
 const traitsBySpec = new Map<CommandSpec, CommandTraits>();
@@ -23,6 +19,5 @@ function deriveTraits(spec: CommandSpec): CommandTraits {
     isForbidden: spec.flags.includes('noscript'),
     mayReplicate: mayReplicate(spec),
     claimsAllKeys: spec.policy?.request === 'all_shards' || spec.routing !== undefined,
-    coversDatabases: spec.routing === 'databases',
   };
 }

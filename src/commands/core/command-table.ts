@@ -88,9 +88,10 @@ import {
 } from './command-spec.js';
 import { quoteArg, wrongArity } from './errors.js';
 import { moduleTypes } from './module-types.js';
+import { withUniformShapes } from './uniform-specs.js';
 
 /** All commands, sorted by name. Subcommands are nested in their containers. */
-export const commandTable: readonly CommandSpec[] = [
+export const commandTable: readonly CommandSpec[] = withUniformShapes([
   ...stringCommands,
   ...stringMultiKeyCommands,
   ...stringRangeCommands,
@@ -162,7 +163,7 @@ export const commandTable: readonly CommandSpec[] = [
   aclCommand(() => commandRegistry),
   ...clusterCommands,
   sentinelCommand,
-].sort((a, b) => (a.name < b.name ? -1 : 1));
+]).sort((a, b) => (a.name < b.name ? -1 : 1));
 
 export const commandRegistry = createCommandRegistry(commandTable);
 
