@@ -8,7 +8,7 @@ import { encodeChanges, encodePartRecord, UNRESOLVED_PREFIX } from '../../src/sl
 
 /** Deletes `name`, and changes its uppercase form with an effect. */
 function changesOf(name: string): Buffer {
-  const writeSet = encodeWriteSet({ records: new Map([[name, undefined]]), generations: [] }, 100)!;
+  const writeSet = encodeWriteSet({ records: [[name, undefined]], generations: [] }, 100)!;
   const effects = [{ key: Buffer.from(name.toUpperCase()), commands: [] }];
   return encodeChanges({
     timeMs: 1,

@@ -84,7 +84,7 @@ class Slots {
 }
 
 function deletion(groupId: number, key: Buffer): Part {
-  const writeSet = encodeWriteSet({ records: new Map([[`${key}`, undefined]]), generations: [] }, 100)!;
+  const writeSet = encodeWriteSet({ records: [[`${key}`, undefined]], generations: [] }, 100)!;
   const changes = {
     timeMs: 1,
     clears: false,

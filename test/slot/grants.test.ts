@@ -91,7 +91,7 @@ class GrantHarness {
     const changes = encodeChanges({
       timeMs: this.leader.slot.clock.nowMs(),
       clears: false,
-      writeSet: encodeWriteSet({ records: new Map([['k', record]]), generations: [] }, 1000)!,
+      writeSet: encodeWriteSet({ records: [['k', record]], generations: [] }, 1000)!,
       effects: [],
       readKeys,
       internals: [],

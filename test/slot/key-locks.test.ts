@@ -240,7 +240,7 @@ test("a transaction's write set is applied once, even if finish is repeated", as
   const group = new GroupHarness(1);
   const leader = await group.elect();
   const record = { kind: 'string', value: Buffer.from('done'), expireAtMs: undefined } as const;
-  const writeSet = encodeWriteSet({ records: new Map([['k', record]]), generations: [] }, 1024)!;
+  const writeSet = encodeWriteSet({ records: [['k', record]], generations: [] }, 1024)!;
   const finish: TwoPhaseCommand = { kind: 'finish', txnId: TXN_ID, writeSet };
   for (const command of [LOCK, finish, 'set k later', finish]) {
     group.submit(leader, 'write', command);

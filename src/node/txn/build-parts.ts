@@ -5,7 +5,7 @@ import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import type { KeyRecord } from '../../slot/model/txn.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { keySize } from '../../slot/state/usage/key-size.js';
-import { encodeWriteSet, type GenerationChanges } from '../../slot/state/write-set.js';
+import { encodeWriteSet, type GenerationChanges, type WrittenRecord } from '../../slot/state/write-set.js';
 import { pageSize, type TreePage } from '../../slot/tree/page.js';
 import type { Changes, KeyEffects } from '../../slot/txn/part.js';
 import { sumOf } from '../../util/lists.js';
@@ -19,10 +19,10 @@ const PAGES_PER_COMMAND = 2;
 const SPARE = { bytesMax: 256 * 1024, shareOfPart: 1 / 16 };
 /** What a write set needs for a page, apart from its content. */
 const PAGE_OVERHEAD_BYTES = 8;
-const NO_CHANGES = encodeWriteSet({ records: new Map(), generations: [] }, 0)!;
+const NO_CHANGES = encodeWriteSet({ records: [], generations: [] }, 0)!;
 
 interface SlotChanges {
-  readonly records: Map<string, KeyRecord | undefined>;
+  readonly records: WrittenRecord[];
   readonly generations: GenerationChanges[];
   readonly effects: KeyEffects[];
 }
@@ -82,7 +82,8 @@ function divideBySlot(
     : txn.reads.byGroup.keys();
   for (const groupId of readGroupIds) bySlot.set(groupId, emptyChanges());
   const chooseEffects = effectChooser(txn, bytesMax);
-  for (const [name, record] of records) {
+  for (const written of records) {
+    const [name, record] = written;
     const key = fromKeyName(name);
     const changes = bySlot.getOrInsertComputed(groupIdOfKey(txn.table, key), emptyChanges);
     const generation = generationOf(record);
@@ -90,7 +91,7 @@ function divideBySlot(
     const commands = logsEffects ? chooseEffects(name, record, pages) : undefined;
     if (commands !== undefined) changes.effects.push({ key, commands });
     else {
-      changes.records.set(name, record);
+      changes.records.push(written);
       if (pages !== undefined) changes.generations.push(pages);
     }
   }
@@ -124,7 +125,7 @@ function loggedBytes(page: TreePage | undefined): number {
 }
 
 function emptyChanges(): SlotChanges {
-  return { records: new Map(), generations: [], effects: [] };
+  return { records: [], generations: [], effects: [] };
 }
 
 function sizeOf(argv: Argv): number {

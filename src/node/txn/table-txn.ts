@@ -43,6 +43,7 @@ import type { PageId } from '../../slot/state/pool/page-pool.js';
 import type { ScanIndexPage } from '../../slot/state/scan/scan-index.js';
 import { LoadProgress } from '../../slot/state/scan/scan-index-loader.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
+import { TxnWrites } from '../../slot/state/txn-writes.js';
 import { copyRecord } from '../../slot/state/values/copy-key.js';
 import { openToRead } from '../../slot/state/values/open-body.js';
 import type { PageWriter } from '../../slot/state/values/paged-collections.js';
@@ -118,8 +119,8 @@ export class TableTxn extends WriteTxn implements Buffering {
   misses = 0;
   /** The commands that have changed their only key, in order. */
   effects: { readonly name: string; readonly argv: Argv }[] = [];
-  /** The keys that something other than an effect has changed. It need not shrink in a rollback. */
-  readonly needRows = new Set<string>();
+  /** The keys that something other than an effect has changed. It need not shrink in a rollback. A `Set` would intern each name. */
+  readonly needRows = new TxnWrites<true>();
   addedBytes = 0;
   surroundings: Surroundings | undefined;
   /** The other tables that the current script has flushed. Only its own table follows its savepoints. */
@@ -176,8 +177,9 @@ export class TableTxn extends WriteTxn implements Buffering {
     for (const { pages } of this.pageWrites?.all ?? [])
       for (const page of pages.values()) bytes += pageBytes(page);
     this.reads.removeRepeats();
-    for (const names of [...this.reads.byGroup.values(), this.needRows, this.discarded ?? []])
+    for (const names of [...this.reads.byGroup.values(), this.discarded ?? []])
       for (const name of names) bytes += nameBytes(name);
+    for (let at = 0; at < this.needRows.size; at++) bytes += nameBytes(this.needRows.nameAt(at));
     return bytes;
   }
 
@@ -375,19 +377,19 @@ export class TableTxn extends WriteTxn implements Buffering {
     if (this.addedBytes < KEY_EFFECT_BYTES_MAX) return;
     const total = (this.lateEffectBytes.get(name) ?? 0) + bytes;
     this.lateEffectBytes.set(name, total);
-    if (total > KEY_EFFECT_BYTES_MAX) this.needRows.add(name);
+    if (total > KEY_EFFECT_BYTES_MAX) this.needRows.set(name, true);
   }
 
   /** Must be called whenever a command draws a random number. */
   onRandom(): void {
-    if (this.effect !== undefined) this.needRows.add(this.effect.name);
+    if (this.effect !== undefined) this.needRows.set(this.effect.name, true);
   }
 
   protected override write(name: string, record: KeyRecord | undefined): void {
     if (this.deps.isReadOnly) throw new WriteAttempted();
     this.hasWritten = true;
     if (name === this.effect?.name) this.effect.hasWritten = true;
-    else this.needRows.add(name);
+    else this.needRows.set(name, true);
     this.addedBytes += recordBytes(name, record);
     super.write(name, record);
   }

@@ -31,10 +31,12 @@ import { generationOf, toCompactRecord } from './pool/cached-record.js';
 import { decodeRecord, encodeRecord } from './record-codec.js';
 import type { EditHandleDeps, ReadHandleDeps } from './values/handle-deps.js';
 
+/** An undefined record means that the key was deleted. */
+export type WrittenRecord = readonly [name: string, record: KeyRecord | undefined];
+
 /** The uncommitted changes of a transaction. */
 export interface WriteSet {
-  /** An undefined value means that the key was deleted. */
-  readonly records: ReadonlyMap<string, KeyRecord | undefined>;
+  readonly records: readonly WrittenRecord[];
   readonly generations: readonly GenerationChanges[];
   /** True if the transaction has flushed the table. */
   readonly dropsIndexes?: boolean;
@@ -98,7 +100,7 @@ export function encodeWriteSet(
   { records, generations, dropsIndexes }: WriteSet,
   bytesMax: number,
 ): Buffer | undefined {
-  const out = new ByteWriter().varint(records.size);
+  const out = new ByteWriter().varint(records.length);
   for (const [name, record] of records) {
     out.latin1(name).u8(record === undefined ? 0 : 1);
     if (record !== undefined) out.bytes(encodeRecord(record));
@@ -162,7 +164,7 @@ function applyPageWrites(
   const newFrom = input.varint();
   for (let remaining = input.varint(); remaining > 0; remaining--) {
     const page = input.varint();
-    const content = input.u8() === 1 ? decodePage(Buffer.from(input.bytes())) : undefined;
+    const content = input.u8() === 1 ? decodePage(input.bytes()) : undefined;
     deps.writePage({ generation, page }, content, newFrom);
   }
 }

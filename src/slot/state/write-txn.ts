@@ -75,7 +75,7 @@ import { editSparseBytes } from './values/sparse-bytes.js';
 import { editStream } from './values/stream-handles.js';
 import { editText, writeLongString } from './values/string-handles.js';
 import { BaseView } from './view.js';
-import { applyWriteSet, type WriteSet } from './write-set.js';
+import { applyWriteSet, type WriteSet, type WrittenRecord } from './write-set.js';
 
 /**
  * Numbers the generations that one log entry creates, across all of its commands. A generation is identified
@@ -381,8 +381,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
    * the keys, which passes it to `applyWriteSet`.
    */
   toWriteSet(): WriteSet {
-    const records = new Map<string, KeyRecord | undefined>();
-    this.writes.forEach((record, name) => void records.set(name, record));
+    const records: WrittenRecord[] = [];
+    this.writes.forEach((record, name) => void records.push([name, record]));
     const liveGenerations = this.referencedGenerations();
     const generations = [...(this.pageWrites?.all ?? [])].filter(({ generation }) =>
       liveGenerations.has(generation.name),
