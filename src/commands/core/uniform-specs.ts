@@ -9,7 +9,7 @@ const HANDLERS = ['read', 'write', 'local'];
 
 const kindOf = (spec: CommandSpec): string => HANDLERS.filter((name) => name in spec).join();
 
-/** An optional property that a spec omits becomes undefined. */
+/** Returns copies, in which an optional property that a spec omits is undefined. */
 export function withUniformShapes(specs: readonly CommandSpec[]): CommandSpec[] {
   const blanks = new Map<string, Record<string, undefined>>();
   for (const spec of specs.flatMap((spec) => [spec, ...(spec.subcommands ?? [])])) {

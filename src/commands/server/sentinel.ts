@@ -41,17 +41,17 @@ const NO_MASTER_KNOWN = error(
 );
 const NO_BYTES: Reply = { kind: 'raw', bytes: Buffer.alloc(0) };
 
-const handlers = new Map<CommandSpec, Handler>();
+const handlers = new Map<string, Handler>();
 
 /** Returns the implementation of a SENTINEL subcommand, or undefined for any other command. */
 export function sentinelHandler(spec: CommandSpec): Handler | undefined {
-  return handlers.get(spec);
+  return handlers.get(spec.name);
 }
 
 function subcommand(name: string, arity: number, summary: string, handler: Handler): LocalCommand {
   const local: LocalCommand['local'] = (session, args) => handler(dataPortClient(session), args);
   const spec = { ...SHARED, name: `sentinel|${name}`, arity, summary, local };
-  handlers.set(spec, handler);
+  handlers.set(spec.name, handler);
   return spec;
 }
 
