@@ -22,10 +22,14 @@ const V8_FLAGS = [
   '--no-allocation-site-pretenuring',
   '--memory-reducer-delay-ms=300000',
   '--gc-memory-reducer-start-delay-ms=300000',
-  '--invocation-count-for-maglev=100',
-  '--invocation-count-for-turbofan=1000',
-  '--minimum-invocations-after-ic-update=100',
 ];
+// A short command would only pay for the compilation.
+if (process.argv[2] === 'node')
+  V8_FLAGS.push(
+    '--invocation-count-for-maglev=100',
+    '--invocation-count-for-turbofan=1000',
+    '--minimum-invocations-after-ic-update=100',
+  );
 // Changing a flag invalidates the precompiled code of Node.js' own modules, so the large ones are loaded first.
 for (const name of ['child_process', 'crypto', 'dns', 'http2', 'zlib']) require(`node:${name}`);
 void import('node:v8').then(({ setFlagsFromString }) => {
