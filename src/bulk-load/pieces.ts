@@ -72,8 +72,7 @@ export function applyPiece(txn: WriteTxn, key: Buffer, bytes: Buffer): void {
   txn.put(key, isLast ? withLocalGeneration(record, () => generation) : placeholder(generation));
   // A checkpoint may already contain any page of an existing generation.
   const newFrom = stored === undefined ? 0 : Number.POSITIVE_INFINITY;
-  for (const [page, content] of pages)
-    txn.writePage({ generation, page }, decodePage(Buffer.from(content)), newFrom);
+  for (const [page, content] of pages) txn.writePage({ generation, page }, decodePage(content), newFrom);
 }
 
 /** Returns whether the slot holds the piece. A value that expiry may have changed counts as equal. */
