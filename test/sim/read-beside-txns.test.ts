@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PARTS_LEVEL } from '../../src/cluster/features.js';
 import { withScriptedFailover } from './scripted-failover.js';
+import { setSlotCount } from './split-merge-scenario.js';
 import { encodeCommand } from './workload.js';
 
 /** They are in different slots. */
@@ -56,3 +57,27 @@ test('a MULTI block that reads the whole slot sees a transaction that precedes t
     for (const follower of [2, 3]) heal(1, follower);
     assert.deepEqual((await reader.replies()).at(-1), [null, 1]);
   }));
+
+for (const slots of [1, 2])
+  test(`DBSIZE misses no move that precedes a write that it sees${slots > 1 ? ', after a merge' : ''}`, () =>
+    withScriptedFailover({ slots }, async (cluster) => {
+      const { sim } = cluster;
+      const [writer, reader] = [cluster.connect(), cluster.connect()];
+      if (slots > 1) await setSlotCount(sim, 1);
+      await writer.run('SELECT 1', 'SET other 1', 'SELECT 0', 'SET a 1', 'SET b 1');
+      await cluster.lead(1);
+      const node = sim.machines[0]!.node!;
+      const slot = node.replicas.get(sim.groupIds()[0]!)!;
+      const execute = slot.execute.bind(slot);
+      slot.execute = (request, term) =>
+        request.body.kind === 'step' && request.body.command.kind === 'resolve'
+          ? void node.runtime.env.after(600, () => execute(request, term))
+          : execute(request, term);
+      await writer.run('MOVE a 1');
+      reader.send('DBSIZE');
+      await cluster.pass(30);
+      await writer.run('MOVE b 1');
+      await writer.run('MSET x 1 y 1 z 1');
+      const [size] = await reader.replies();
+      assert.ok([1, 0, 3].includes(Number(size)), `DBSIZE is ${size}`);
+    }));

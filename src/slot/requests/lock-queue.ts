@@ -6,7 +6,7 @@
  * - A read waits until the release is applied, even if the lock was acquired after it arrived. It must see all of its keys
  *   at one point in time, which the earlier requests of its session may have moved past the transaction's commit.
  * - A read on a follower does not wait, but is sent to the leader.
- * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
+ * - A read of one of several whole slots (SCAN) waits for the locks that existed when it arrived. A write to the
  *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
  * - A request whose keys nothing else checks against the locks (`hasUncheckedKeys`) waits like FLUSHDB.
  * - All writes wait while a transaction holds the slot's grant (`slot/requests/grants.ts`), unless it is a busy script. New
@@ -544,12 +544,14 @@ export class LockQueue<R> {
   /**
    * Returns true if the request may access undeclared keys without noticing that they are locked. A script notices,
    * and restarts as a cross-slot transaction, unless its slot is the whole table (`slot/state/view.ts`). A MULTI
-   * block with a command such as DBSIZE counts too, because it must see every key at one point in time.
+   * block or a table's only slot must answer a command such as DBSIZE at one point in time, so these count too.
    */
   private hasUncheckedKeys(body: RequestBody): boolean {
-    const isWholeTable = this.slot.state.ownership.currentInterval === undefined;
+    const { currentInterval, ownsAllKeys } = this.slot.state.ownership;
+    const isWholeTable = currentInterval === undefined;
+    const isAtomic = body.kind === 'atomic' || (body.kind !== 'step' && ownsAllKeys);
     return (
-      (body.kind === 'atomic' && this.coversWholeSlot(body)) ||
+      (isAtomic && this.coversWholeSlot(body)) ||
       hasUndeclaredKeys(body, this.stateMachine, 'unclaimed') ||
       (isWholeTable && hasUndeclaredKeys(body, this.stateMachine, 'claimed'))
     );

@@ -10,7 +10,7 @@
  */
 
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
-import type { Interval } from '../model/position.js';
+import { ALL_HASH_SLOTS, ALL_NAMES, type Interval, isSameInterval } from '../model/position.js';
 import {
   decodeInterval,
   decodeMergeTarget,
@@ -65,6 +65,16 @@ export class KeyOwnership {
   /** The interval that the slot currently owns. */
   get currentInterval(): Interval | undefined {
     return this.interval ?? this.initialInterval;
+  }
+
+  /** True for a table's only slot, also after a merge. */
+  get ownsAllKeys(): boolean {
+    const interval = this.currentInterval;
+    return (
+      interval === undefined ||
+      isSameInterval(interval, ALL_HASH_SLOTS) ||
+      isSameInterval(interval, ALL_NAMES)
+    );
   }
 
   /** True while this slot is being merged into another, and the target does not own all of its keys yet. */
