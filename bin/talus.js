@@ -15,24 +15,28 @@ if (problem !== undefined) {
 if (process.argv[2] !== 'start' && !process.env.UV_THREADPOOL_SIZE) process.env.UV_THREADPOOL_SIZE = '16';
 // By default, V8 lets the heap grow up to fourfold between collections and does not shrink it. It may also allocate
 // objects directly in the old generation (pretenuring), where only a full collection frees them. After a pause of
-// eight seconds, its memory reducer discards most optimized code, and code that runs once per batch takes minutes to be
-// optimized. See docs/internals/decisions.md, "Event loop and memory". These flags must be set before the application is loaded.
+// eight seconds, its memory reducer discards most optimized code. See docs/internals/decisions.md, "Event loop and memory".
+// These flags must be set before the application is loaded.
 const V8_FLAGS = [
   '--heap-growing-percent=20',
   '--no-allocation-site-pretenuring',
   '--memory-reducer-delay-ms=300000',
   '--gc-memory-reducer-start-delay-ms=300000',
 ];
-// A short command would only pay for the compilation.
-if (process.argv[2] === 'node')
-  V8_FLAGS.push(
-    '--invocation-count-for-maglev=100',
-    '--invocation-count-for-turbofan=1000',
-    '--minimum-invocations-after-ic-update=100',
-  );
+// Code that runs once per batch would take minutes to be optimized. A short command, or a node that is starting, would only
+// pay for the compilation.
+const LATE_V8_FLAGS = [
+  '--invocation-count-for-maglev=100',
+  '--invocation-count-for-turbofan=1000',
+  '--minimum-invocations-after-ic-update=100',
+];
+const LATE_FLAGS_DELAY_MS = 60_000;
 // Changing a flag invalidates the precompiled code of Node.js' own modules, so the large ones are loaded first.
 for (const name of ['child_process', 'crypto', 'dns', 'http2', 'zlib']) require(`node:${name}`);
 void import('node:v8').then(({ setFlagsFromString }) => {
   for (const flag of V8_FLAGS) setFlagsFromString(flag);
+  setTimeout(() => {
+    for (const flag of LATE_V8_FLAGS) setFlagsFromString(flag);
+  }, LATE_FLAGS_DELAY_MS).unref();
   return import('../dist/src/cli/main.js');
 });
